@@ -5,9 +5,9 @@ options="-h ${MQTT_HOST:-127.0.0.1} -p ${MQTT_PORT:-1883}"
 
 publish() { mosquitto_pub $options -t "$lamp/$1" -m "$2"; }
 
-while sleep 1; do # a day has a minute
+while sleep 1 && kill -0 $$ 2>/dev/null; do # as long as this script runs; a day has a minute
 	second=$(($(date +%s) % 60))
-	publish lux $(((second < 30 ? 30 - second : second - 30) * 3)) || exit
+	publish lux $(((second < 30 ? 30 - second : second - 30) * 3))
 done &
 
 mosquitto_sub $options -i "$lamp" -t "$lamp/desired/#" -t "$lamp/call/#" -F '%t %p' | while read -r topic value; do

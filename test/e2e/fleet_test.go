@@ -8,6 +8,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/hpcclab/oaas-go/test/port"
 	"github.com/hpcclab/oaas-go/test/program"
@@ -38,6 +39,7 @@ func TestFleet(t *testing.T) {
 				}
 				t.Skipf("%s is not installed", needs)
 			}
+			all := p
 			p := p.in(t)
 			// a wish and a call from before the lamp is there
 			p.must(http.MethodPut, "/devices/fleet.lamp/"+id+"/desired/brightness", []byte("80"))
@@ -65,6 +67,15 @@ func TestFleet(t *testing.T) {
 			if a := p.must(http.MethodPost, methodPath("fleet.lamp", id, "light"), nil); string(a.body) != `"done"` {
 				t.Errorf("a call returns %s", a)
 			}
+
+			lux := p.object("fleet.lamp", id)["lux"]
+			p.kill()
+			time.Sleep(1500 * time.Millisecond) // the lamp measures meanwhile
+			p.start()
+			all.cmd, all.output = p.cmd, p.output
+			p.must(http.MethodPut, "/devices/fleet.lamp/"+id+"/desired/brightness", []byte("20")) // the lamp may not be back yet
+			p.until("the lamp measures after a restart of the platform", func() bool { return p.object("fleet.lamp", id)["lux"] != lux })
+			p.until("the lamp fulfils wishes again", func() bool { return p.object("fleet.lamp", id)["brightness"] == "20" })
 			stop()
 			p.until("the lamp is offline", func() bool { return p.object("fleet.lamp", id)["online"] == "false" })
 		})

@@ -85,7 +85,7 @@ func normal(text string) string { return strings.ReplaceAll(text, " ", "") }
 
 // in returns the platform for use in a subtest.
 func (p *platform) in(t *testing.T) *platform {
-	return &platform{t: t, dir: p.dir, addr: p.addr, cmd: p.cmd, output: p.output}
+	return &platform{t: t, dir: p.dir, addr: p.addr, args: p.args, env: p.env, cmd: p.cmd, output: p.output}
 }
 
 // readmeCommands returns the commands in the sh blocks of a README, except those that start the

@@ -41,7 +41,7 @@ func run(ctx context.Context, lamp string) error {
 		}
 	}
 
-	// Wishes come as they are made, and those from before are queried.
+	// Wishes come as they are made. Those from before are queried whenever the lamp connects.
 	wishes := zenoh.MustKeyExpr(lamp + "/desired/*")
 	fulfil := func(s zenoh.Sample) {
 		if s.Kind() == zenoh.SampleKindPut {
@@ -51,15 +51,23 @@ func run(ctx context.Context, lamp string) error {
 	if _, err := session.DeclareSubscriber(ctx, wishes, zenoh.Closure[zenoh.Sample]{Call: fulfil}, nil); err != nil {
 		return err
 	}
-	open, err := session.Get(ctx, wishes, "", nil, nil)
+	connections, err := session.DeclareTransportEventsListener(zenoh.NewFifoChannel[zenoh.TransportEvent](8), &zenoh.TransportEventsListenerOptions{History: true})
 	if err != nil {
 		return err
 	}
-	for reply := range open {
-		if reply.Err() == nil {
-			fulfil(reply.Sample())
+	go func() {
+		for range connections.Handler() {
+			open, err := session.Get(ctx, wishes, "", nil, nil)
+			if err != nil {
+				continue // the connection was lost, and there will be another one
+			}
+			for reply := range open {
+				if reply.Err() == nil {
+					fulfil(reply.Sample())
+				}
+			}
 		}
-	}
+	}()
 
 	// A command is a query. The token comes last, because it tells that the lamp is there.
 	obey := func(q *zenoh.Query) { _ = q.Reply(q.Context(), q.KeyExpr(), []byte(`"done"`), nil) }
