@@ -55,6 +55,9 @@ func (e *Event) Set(name string, value any) (err error) {
 	case "datacontenttype":
 		e.DataContentType = text
 	case "source":
+		if text == "" { // else it would be %20
+			return nil
+		}
 		return setURL(&e.Source, value.(string)) //nolint:forcetypeassert // it is one
 	case "dataschema":
 		return setURL(&e.DataSchema, text)
@@ -68,6 +71,10 @@ func (e *Event) Set(name string, value any) (err error) {
 
 // setURL sets an address in its normal form, by which events are compared.
 func setURL(to *string, text string) error {
+	if isPath(text) {
+		*to = text
+		return nil
+	}
 	u, err := url.Parse(text)
 	if err != nil {
 		return err
@@ -76,20 +83,59 @@ func setURL(to *string, text string) error {
 	return nil
 }
 
-// Attributes returns all attributes by their names, as JSON has them: those of CloudEvents itself
-// are strings.
-func (e *Event) Attributes() map[string]any {
-	all := map[string]any{"specversion": SpecVersion}
-	maps.Copy(all, e.Extensions)
-	for name, text := range map[string]string{
-		"id": e.ID, "source": e.Source, "type": e.Type, "subject": e.Subject, "datacontenttype": e.DataContentType, "dataschema": e.DataSchema,
-	} {
-		if text != "" {
-			all[name] = text
+// isPath reports whether an address is a path without a character that has another form, as most
+// sources are.
+func isPath(text string) bool {
+	for i := range len(text) {
+		if c := text[i]; (c < 'a' || c > 'z') && (c < 'A' || c > 'Z') && (c < '-' || c > '9') && c != '_' { // - . / and digits
+			return false
 		}
 	}
-	if !e.Time.IsZero() {
-		all["time"] = e.Time.UTC().Format(time.RFC3339Nano)
+	return text != "" && (text[0] != '/' || len(text) == 1 || text[1] != '/') // else a host
+}
+
+// Attribute returns an attribute by its name, as JSON has it, or nil if it is not there: those of
+// CloudEvents itself are strings.
+func (e *Event) Attribute(name string) any {
+	text := ""
+	switch name {
+	case "specversion":
+		text = SpecVersion
+	case "id":
+		text = e.ID
+	case "source":
+		text = e.Source
+	case "type":
+		text = e.Type
+	case "subject":
+		text = e.Subject
+	case "datacontenttype":
+		text = e.DataContentType
+	case "dataschema":
+		text = e.DataSchema
+	case "time":
+		if !e.Time.IsZero() {
+			text = e.Time.UTC().Format(time.RFC3339Nano)
+		}
+	default:
+		return e.Extensions[name]
+	}
+	if text == "" {
+		return nil
+	}
+	return text
+}
+
+// Attributes returns all attributes by their names, in the form of Attribute.
+func (e *Event) Attributes() map[string]any {
+	all := maps.Clone(e.Extensions)
+	if all == nil {
+		all = map[string]any{}
+	}
+	for _, name := range reserved {
+		if value := e.Attribute(name); value != nil {
+			all[name] = value
+		}
 	}
 	return all
 }

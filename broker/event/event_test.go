@@ -3,6 +3,8 @@ package event
 import (
 	"encoding/json"
 	"maps"
+	"math/rand/v2"
+	"net/url"
 	"strings"
 	"testing"
 	"time"
@@ -165,4 +167,21 @@ func sameJSON(t *testing.T, a, b string) bool {
 		return string(out)
 	}
 	return normal(a) == normal(b)
+}
+
+// TestSourcesAsURLs checks that an address has the same form whether it is parsed or not.
+func TestSourcesAsURLs(t *testing.T) {
+	random := rand.New(rand.NewPCG(1, 2))
+	const letters = "aZ09/./-_~:%2F?#@ "
+	for range 100_000 {
+		text := make([]byte, random.IntN(8))
+		for i := range text {
+			text[i] = letters[random.IntN(len(letters))]
+		}
+		want, err := url.Parse(string(text))
+		var got string
+		if failed := setURL(&got, string(text)); (failed == nil) != (err == nil) || err == nil && got != want.String() {
+			t.Fatalf("%q: got %q, %v; want %v, %v", text, got, failed, want, err)
+		}
+	}
 }

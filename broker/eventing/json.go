@@ -67,20 +67,30 @@ func eventOf(attributes map[string]any) (e event.Event, err error) {
 	if version, _ := attributes["specversion"].(string); version != event.SpecVersion {
 		return e, wrongVersion(version)
 	}
-	for _, name := range []string{"id", "source", "type"} {
-		if text, _ := attributes[name].(string); strings.TrimSpace(text) == "" {
-			return e, fault.New(fault.DecodeError, "not a CloudEvent: attribute %s is missing or empty", name)
-		}
-	}
 	for name, value := range attributes {
 		if err := e.Set(name, value); err != nil {
-			return e, fault.New(fault.DecodeError, "event %v: attribute %s: %v", attributes["id"], name, err)
+			id, _ := attributes["id"].(string)
+			return e, wrongAttribute(id, name, err)
+		}
+	}
+	return e, complete(&e)
+}
+
+func wrongAttribute(id, name string, err error) error {
+	return fault.New(fault.DecodeError, "event %s: attribute %s: %v", id, name, err)
+}
+
+// complete returns an error for an event that lacks an attribute, or whose attributes are invalid.
+func complete(e *event.Event) error {
+	for _, required := range [...]struct{ name, value string }{{"id", e.ID}, {"source", e.Source}, {"type", e.Type}} {
+		if strings.TrimSpace(required.value) == "" {
+			return fault.New(fault.DecodeError, "not a CloudEvent: attribute %s is missing or empty", required.name)
 		}
 	}
 	if err := e.Validate(); err != nil {
-		return e, fault.New(fault.DecodeError, "event %s: %v", e.ID, err)
+		return fault.New(fault.DecodeError, "event %s: %v", e.ID, err)
 	}
-	return e, nil
+	return nil
 }
 
 // membersOf returns the members of a JSON object. A duplicate member is an error, and so is any

@@ -5,7 +5,6 @@ import (
 	"io"
 	"mime"
 	"net/http"
-	"slices"
 	"strings"
 
 	"github.com/hpcclab/oaas-go/api/fault"
@@ -77,6 +76,9 @@ func modeOf(header http.Header) (mode, error) {
 		return 0, fault.New(fault.UnsupportedType, "content encoding %q is not supported; send the body without encoding", encoding)
 	}
 	contentType := header.Get("Content-Type")
+	if contentType == "application/json" && len(header["Ce-Specversion"]) > 0 {
+		return binary, nil // as most events are
+	}
 	mediaType, params, err := mime.ParseMediaType(contentType)
 	if contentType != "" && err != nil {
 		return 0, fault.New(fault.DecodeError, "content type %q is malformed: %v", contentType, err)
@@ -108,7 +110,7 @@ func readBody(r *http.Request, limit int64) ([]byte, error) {
 	if r.Body == nil {
 		return nil, nil
 	}
-	body, err := io.ReadAll(io.LimitReader(r.Body, limit+1))
+	body, err := readAll(r.Body, r.ContentLength, limit)
 	if tooLarge, ok := errors.AsType[*http.MaxBytesError](err); ok {
 		return nil, fault.New(fault.TooLarge, "the body has more than the %d bytes that are allowed", tooLarge.Limit)
 	}
@@ -121,43 +123,63 @@ func readBody(r *http.Request, limit int64) ([]byte, error) {
 	return body, nil
 }
 
+// readAll reads at most one byte more than limit. For a small body whose length is known, it needs no
+// larger and larger buffers.
+func readAll(from io.Reader, length, limit int64) ([]byte, error) {
+	const small = 64 << 10 // clients that announce more have to send it first
+	if length <= 0 || length > small {
+		return io.ReadAll(io.LimitReader(from, limit+1))
+	}
+	body := make([]byte, length)
+	n, err := io.ReadFull(from, body)
+	return body[:n], err
+}
+
 // readBinary reads an event whose attributes are headers.
 func readBinary(header http.Header, body []byte) (event.Event, error) {
-	attributes := map[string]any{}
-	if contentType := header.Get("Content-Type"); contentType != "" {
-		attributes["datacontenttype"] = contentType
+	var e event.Event
+	version, err := decodeAttribute("specversion", header.Values(headerPrefix+"Specversion"))
+	if err == nil && version != event.SpecVersion {
+		err = wrongVersion(version)
 	}
-	for name, values := range header {
-		name, is := strings.CutPrefix(strings.ToLower(name), "ce-")
-		if !is {
+	if err != nil {
+		return e, err
+	}
+	for key, values := range header {
+		if len(key) < len(headerPrefix) || !strings.EqualFold(key[:len(headerPrefix)], headerPrefix) {
 			continue
+		}
+		name, is := own[key]
+		if !is {
+			if name = strings.ToLower(key[len(headerPrefix):]); !event.ValidName(name) {
+				return e, fault.New(fault.DecodeError, "header ce-%s: the name of an attribute must consist of a-z and 0-9; the data belongs into the body", name)
+			}
 		}
 		value, err := decodeAttribute(name, values)
 		if err != nil {
-			return event.Event{}, err
+			return e, err
 		}
-		if _, twice := attributes[name]; twice {
-			return event.Event{}, fault.New(fault.DecodeError, "header ce-%s is there twice; an attribute has one value", name)
+		if err := e.Set(name, value); err != nil {
+			return e, wrongAttribute(header.Get(headerPrefix+"Id"), name, err)
 		}
-		attributes[name] = value
 	}
-	e, err := eventOf(attributes)
+	e.DataContentType = strings.TrimSpace(header.Get("Content-Type"))
 	if e.Data = body; strings.HasPrefix(e.DataContentType, "application/json") {
 		e.Data = plain.Unmark(body)
 	}
-	return e, err
+	return e, complete(&e)
 }
 
-// own lists the attributes defined by CloudEvents itself that are headers with the prefix; the type
-// of the data has a header of its own.
-var own = []string{"specversion", "id", "source", "type", "subject", "time", "dataschema"}
+// own has the headers of the attributes defined by CloudEvents itself; the type of the data has one
+// without the prefix.
+var own = map[string]string{
+	"Ce-Specversion": "specversion", "Ce-Id": "id", "Ce-Source": "source", "Ce-Type": "type", "Ce-Subject": "subject", "Ce-Time": "time",
+	"Ce-Dataschema": "dataschema",
+}
 
 // decodeAttribute returns the value of an attribute's header.
 func decodeAttribute(name string, values []string) (string, error) {
-	switch {
-	case !slices.Contains(own, name) && !event.ValidName(name):
-		return "", fault.New(fault.DecodeError, "header ce-%s: the name of an attribute must consist of a-z and 0-9; the data belongs into the body", name)
-	case len(values) != 1:
+	if len(values) != 1 {
 		return "", fault.New(fault.DecodeError, "header ce-%s is there %d times; an attribute has one value", name, len(values))
 	}
 	value, ok := function.UnescapeAttribute(values[0])

@@ -174,6 +174,8 @@ func TestBadRequests(t *testing.T) {
 		"no id":                    {"", without("ce-id"), fault.DecodeError, "attribute id"},
 		"blank id":                 {"", without("ce-id", "ce-id: %20"), fault.DecodeError, "attribute id"},
 		"no source":                {"", without("ce-source"), fault.DecodeError, "attribute source"},
+		"blank source":             {"", without("ce-source", "ce-source: %20"), fault.DecodeError, "attribute source"},
+		"JSON blank source":        {strings.Replace(eventJSON(""), "/s", " ", 1), []string{structured}, fault.DecodeError, "attribute source"},
 		"no type":                  {"", without("ce-type"), fault.DecodeError, "attribute type"},
 		"source is no URI":         {"", without("ce-source", "ce-source: http://a b"), fault.DecodeError, "1"},
 		"time":                     {"", without("", "ce-time: yesterday"), fault.DecodeError, "1"},

@@ -112,18 +112,18 @@ func (s *Sink) Close() { s.client.CloseIdleConnections() }
 func (s *Sink) Send(ctx context.Context, target string, e event.Event) error {
 	request, err := s.request(ctx, target, e)
 	if err != nil {
-		return &SendError{URL: redact(target), final: true, cause: err}
+		return &SendError{URL: Redact(target), final: true, cause: err}
 	}
 	authorized, err := s.authorize(request, target)
 	if err != nil {
-		return &SendError{URL: redact(target), cause: err}
+		return &SendError{URL: Redact(target), cause: err}
 	}
 	response, err := s.client.Do(request)
 	if err != nil {
 		if ctx.Err() != nil {
-			return fmt.Errorf("send event %s to %s: %w", e.ID, redact(target), ctx.Err())
+			return fmt.Errorf("send event %s to %s: %w", e.ID, Redact(target), ctx.Err())
 		}
-		return &SendError{URL: redact(target), cause: unwrapURL(err)}
+		return &SendError{URL: Redact(target), cause: unwrapURL(err)}
 	}
 	defer response.Body.Close()
 	text := s.readReply(response)
@@ -132,7 +132,7 @@ func (s *Sink) Send(ctx context.Context, target string, e event.Event) error {
 	}
 	expired := response.StatusCode == http.StatusUnauthorized && authorized
 	return &SendError{
-		URL: redact(target), Status: response.StatusCode, Text: text,
+		URL: Redact(target), Status: response.StatusCode, Text: text,
 		final: !Retryable(response.StatusCode) && !expired, after: retryAfter(response, time.Now()),
 	}
 }
@@ -194,12 +194,16 @@ func Retryable(status int) bool {
 	return status >= 500
 }
 
-// redact returns a URL without its password.
-func redact(target string) string {
-	if u, err := url.Parse(target); err == nil {
-		return u.Redacted()
+// Redact returns the URL of a sink without its password, for people and logs.
+func Redact(target string) string {
+	u, err := url.Parse(target)
+	switch {
+	case err != nil:
+		return "a malformed URL"
+	case u.User == nil:
+		return target
 	}
-	return "a malformed URL"
+	return u.Redacted()
 }
 
 // unwrapURL removes the method and the URL that the HTTP client adds to its errors.

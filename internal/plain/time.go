@@ -11,6 +11,9 @@ import (
 // case, with a space between date and time, and with a leap second, which is the same as the second
 // after it.
 func ParseTime(text string) (time.Time, error) {
+	if at, err := time.Parse(time.RFC3339Nano, text); err == nil {
+		return at, nil
+	}
 	const secondAt, length = len("2006-01-02T15:04:"), len("2006-01-02T15:04:05")
 	normal := strings.ToUpper(strings.TrimSpace(text))
 	leap := false

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
-	"maps"
 	"regexp"
 	"slices"
 	"strings"
@@ -33,19 +32,18 @@ func (v *variables) used() string {
 // used does the same for the variables of an expression.
 func (s *Scope) used(expression string) string {
 	var parts []string
-	for _, name := range slices.Sorted(maps.Keys(s.read)) {
-		if !strings.Contains(expression, name) {
+	for _, v := range slices.SortedFunc(slices.Values(s.read), func(a, b readValue) int { return strings.Compare(a.name, b.name) }) {
+		if !strings.Contains(expression, v.name) {
 			continue // another expression has used it
 		}
-		known := s.read[name]
-		data, raw := s.get(name).(Data)
-		if b, ok := known.(types.Bytes); ok {
+		data, raw := s.get(v.name).(Data)
+		if b, ok := v.value.(types.Bytes); ok {
 			data = Data(b)
 		} else if !raw {
-			plain, _ := toJSON(known)
+			plain, _ := toJSON(v.value)
 			data, _ = json.Marshal(plain)
 		}
-		parts = append(parts, name+" is "+described(known, data))
+		parts = append(parts, v.name+" is "+described(v.value, data))
 	}
 	return where(parts)
 }

@@ -75,11 +75,20 @@ func fieldOf(e celast.Expr) step[*Scope] {
 		name := e.AsIdent()
 		return func(s *Scope) ref.Val { return s.value(name) }
 	case celast.SelectKind:
-		of, field := fieldOf(e.AsSelect().Operand()), types.String(e.AsSelect().FieldName())
+		operand, field := e.AsSelect().Operand(), types.String(e.AsSelect().FieldName())
+		of := fieldOf(operand)
 		if of == nil || e.AsSelect().IsTestOnly() {
 			return nil
 		}
 		return func(s *Scope) ref.Val {
+			if operand.Kind() == celast.IdentKind {
+				if fields, ok := s.get(operand.AsIdent()).(Fields); ok {
+					if v := fields.Field(string(field)); v != nil {
+						return fromJSON(v)
+					}
+					return failed
+				}
+			}
 			if fields, ok := of(s).(traits.Mapper); ok {
 				if v, found := fields.Find(field); found {
 					return v
@@ -136,16 +145,35 @@ func numberOf(n json.Number) ref.Val {
 	return types.Double(float)
 }
 
-// Scope has the variables of expressions: Data, or values as encoding/json decodes them, in which
-// bytes and whole numbers of 64 bits are allowed, too. Each is converted once, when it is first
+// Fields is a variable with fields, of which a simple expression such as event.type reads only one.
+type Fields interface {
+	// Field returns a field, or nil if there is none.
+	Field(name string) any
+	// All returns all fields.
+	All() map[string]any
+}
+
+// Scope has the variables of expressions: Data, Fields, or values as encoding/json decodes them, in
+// which bytes and whole numbers of 64 bits are allowed, too. Each is converted once, when it is first
 // used. A Scope must be used by one goroutine at a time.
 type Scope struct {
-	get  func(name string) any
-	read map[string]ref.Val
+	get   func(name string) any
+	read  []readValue
+	first [3]readValue // for read: most expressions use few variables
+}
+
+// readValue is the value of a variable that was read.
+type readValue struct {
+	name  string
+	value ref.Val
 }
 
 // NewScope returns a scope whose variables are read with get.
-func NewScope(get func(name string) any) *Scope { return &Scope{get, map[string]ref.Val{}} }
+func NewScope(get func(name string) any) *Scope {
+	s := &Scope{get: get}
+	s.read = s.first[:0]
+	return s
+}
 
 // Parent implements cel.Activation: there are no other names.
 func (*Scope) Parent() cel.Activation { return nil }
@@ -154,17 +182,22 @@ func (*Scope) Parent() cel.Activation { return nil }
 func (s *Scope) ResolveName(name string) (any, bool) { return s.value(name), true }
 
 func (s *Scope) value(name string) ref.Val {
-	known, ok := s.read[name]
-	if !ok {
-		switch v := s.get(name).(type) {
-		case Data:
-			known = v.value()
-		default:
-			known = fromJSON(v)
+	for i := range s.read {
+		if s.read[i].name == name {
+			return s.read[i].value
 		}
-		s.read[name] = known
 	}
-	return known
+	var value ref.Val
+	switch v := s.get(name).(type) {
+	case Data:
+		value = v.value()
+	case Fields:
+		value = fromJSON(v.All())
+	default:
+		value = fromJSON(v)
+	}
+	s.read = append(s.read, readValue{name, value})
+	return value
 }
 
 // Holds reports whether the expression is true.

@@ -1,10 +1,12 @@
 package condition
 
 import (
+	"bytes"
 	"encoding/json"
 	"maps"
 	"math"
 	"slices"
+	"strconv"
 	"strings"
 	"unicode/utf8"
 
@@ -61,11 +63,31 @@ func value(data []byte, present bool) ref.Val {
 	case !utf8.Valid(data):
 		return types.Bytes(data)
 	}
+	if isDecimal(data) {
+		if number, err := strconv.ParseFloat(string(data), 64); err == nil {
+			return types.Double(number)
+		}
+	}
 	var parsed any
 	if !beginsJSON(data) || json.Unmarshal(data, &parsed) != nil {
 		return types.String(data)
 	}
 	return fromJSON(parsed)
+}
+
+// isDecimal reports whether data is a number of JSON without an exponent, as most numbers are.
+func isDecimal(data []byte) bool {
+	whole, fraction, pointed := bytes.Cut(bytes.TrimPrefix(data, []byte("-")), []byte("."))
+	return areDigits(whole) && (whole[0] != '0' || len(whole) == 1) && (!pointed || areDigits(fraction))
+}
+
+func areDigits(text []byte) bool {
+	for _, c := range text {
+		if c < '0' || c > '9' {
+			return false
+		}
+	}
+	return len(text) > 0
 }
 
 // beginsJSON reports whether data can be JSON by its first byte, which spares most texts the parser.
