@@ -128,6 +128,7 @@ func TestWrongRules(t *testing.T) {
 		"true && caller.role in ['viwer']":    `caller.role is never "viwer"`,
 		"!('caller' <= caller.role)":          "whose order is not that of the roles",
 		"object.entries.a && false":           "this can never be true",
+		"caller.subject == ''":                "",
 		"object.entries.level == 'high'":      "== between a number and a text",
 
 		"caller.subject == object.entries.level":                  "== between a text and a number",

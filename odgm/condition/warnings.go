@@ -2,6 +2,8 @@ package condition
 
 import (
 	"fmt"
+	"maps"
+	"slices"
 
 	"github.com/google/cel-go/common/ast"
 	"github.com/google/cel-go/common/operators"
@@ -11,7 +13,8 @@ import (
 )
 
 // Warnings returns the triggers of a package whose conditions need a value that their event never
-// has, so that they fail each time. A condition may ask whether the value is null.
+// has, so that they fail each time, and the rules for access that only hold for callers without a
+// name, who have no rights by rules. A condition may ask whether the value is null.
 func Warnings(p *opackage.Package) []opackage.Problem {
 	var list []opackage.Problem
 	for i := range p.Classes {
@@ -35,8 +38,51 @@ func Warnings(p *opackage.Package) []opackage.Problem {
 				})
 			}
 		}
+		for _, rule := range rulesOf(p.Classes[i].Access) {
+			if env, err := environment(); err == nil {
+				if parsed, issues := env.Parse(rule); issues.Err() == nil && wantsNobody(parsed.NativeRep().Expr()) {
+					list = append(list, opackage.Problem{
+						Path:    fmt.Sprintf("classes[%d].access", i),
+						Message: fmt.Sprintf("the rule %s is never true, as it gives no rights to callers without a credential; write false if that is meant", rule),
+					})
+				}
+			}
+		}
 	}
 	return list
+}
+
+// rulesOf returns the texts of the rules for access to a class, each one once.
+func rulesOf(a *opackage.Access) []string {
+	if a == nil {
+		return nil
+	}
+	list := slices.AppendSeq([]string{a.Read, a.Write, a.Call}, maps.Values(a.Methods))
+	for _, e := range a.Entries {
+		list = append(list, e.Read, e.Write)
+	}
+	slices.Sort(list)
+	return slices.Compact(list)
+}
+
+// wantsNobody reports whether a rule can only be true for a caller without a name.
+func wantsNobody(e ast.Expr) bool {
+	if e.Kind() != ast.CallKind {
+		return false
+	}
+	args := e.AsCall().Args()
+	switch e.AsCall().FunctionName() {
+	case operators.LogicalAnd:
+		return slices.ContainsFunc(args, wantsNobody)
+	case operators.LogicalOr:
+		return !slices.ContainsFunc(args, func(arg ast.Expr) bool { return !wantsNobody(arg) })
+	case operators.Equals:
+		return slices.ContainsFunc(args, func(arg ast.Expr) bool {
+			name, _ := variableOf(arg, nil)
+			return name == "caller.subject" || name == "caller.issuer"
+		}) && slices.ContainsFunc(args, func(arg ast.Expr) bool { return arg.Kind() == ast.LiteralKind && arg.AsLiteral().Value() == "" })
+	}
+	return false
 }
 
 // needs reports whether a condition uses a variable without asking whether it is null.

@@ -35,3 +35,17 @@ func TestWarnings(t *testing.T) {
 		}
 	}
 }
+
+// A rule for callers without a name was accepted before there was a warning, and still protects.
+func TestWarningsOfRules(t *testing.T) {
+	for rule, want := range map[string]bool{
+		"caller.subject == ''": true, "object.id == 'a' && '' == caller.issuer": true, "caller.subject == '' || caller.issuer == ''": true,
+		"caller.subject == '' || caller.role == 'viewer'": false, "!(caller.subject == '')": false, "caller.subject != ''": false, "false": false, "": false,
+	} {
+		for _, access := range []*opackage.Access{{Write: rule}, {Methods: map[string]string{"m": rule}}, {Entries: map[string]opackage.EntryAccess{"e": {Read: rule}}}} {
+			if list := Warnings(&opackage.Package{Classes: []opackage.Class{{Access: access}}}); (len(list) == 1) != want {
+				t.Errorf("%q: warnings %v, want one: %v", rule, list, want)
+			}
+		}
+	}
+}
