@@ -134,7 +134,7 @@ func (s *Session) startClient(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	f := newFace(s, t)
+	f := newFace(s, t, true)
 	s.work.Go(func() { s.keepConnected(f) })
 	select {
 	case <-f.ready:
@@ -252,7 +252,7 @@ func (s *Session) redial(retry *transport.Backoff) *face {
 	for s.ctx.Err() == nil && !s.IsClosed() {
 		t, err := s.dialRouter(s.ctx)
 		if err == nil {
-			return newFace(s, t) // the face ends with the session if that has ended in the meantime
+			return newFace(s, t, true) // the face ends with the session if that has ended in the meantime
 		}
 		level := slog.LevelDebug
 		if !told && time.Since(s.lostAt) >= steady {

@@ -21,7 +21,7 @@ func (f *face) push(m *wire.Push) {
 		return
 	}
 	f.s.learn(m.Data.Timestamp)
-	f.sample = Sample{key: d.key, qos: m.QoS}
+	f.sample = Sample{key: d.key, qos: m.QoS, user: f.userOf(m.User), private: f.names && m.Private}
 	f.sample.fill(&m.Data, f.t)
 	for _, b := range d.subscribers {
 		if b != f.pushed {

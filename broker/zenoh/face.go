@@ -24,6 +24,9 @@ type face struct {
 	asks bool
 	// guest is set if this session is a peer and the remote node is its client.
 	guest *clientState
+	// names is set if the remote node is a router that this session has dialled, and is believed who
+	// has sent a message.
+	names bool
 	ready chan struct{} // closed when the introduction has been sent
 
 	introduces []*namedKey // whose numbers the introduction declares
@@ -48,6 +51,7 @@ type face struct {
 	routes  map[string]*delivery
 	last    lastDelivery
 	version uint64 // version of the session for which routes is valid
+	user    string // of the last message
 	buffer  []byte
 	sample  Sample      // reused for the sample that is passed to subscribers
 	pushed  *Subscriber // subscriber that may still have to be woken for its samples, or nil
@@ -79,13 +83,13 @@ const (
 	maxTheirBytes = 16 << 20 // size of key expressions in bytes
 )
 
-func newFace(s *Session, t *transport.Transport) *face {
+func newFace(s *Session, t *transport.Transport, dialled bool) *face {
 	peer := t.Peer()
 	f := &face{
 		s: s, t: t, peer: peer, asks: s.config.Mode != Peer || peer.WhatAmI != Peer,
-		ready: make(chan struct{}),
-		log:   s.log.With("peer", peer.ZID.String(), "link", peer.Remote),
-		told:  make(map[KeyExpr]uint16), theirs: make(map[uint16]string),
+		ready: make(chan struct{}), names: dialled && peer.WhatAmI == Router,
+		log:  s.log.With("peer", peer.ZID.String(), "link", peer.Remote),
+		told: make(map[KeyExpr]uint16), theirs: make(map[uint16]string),
 		finals: make(map[uint32]struct{}), routes: make(map[string]*delivery),
 	}
 	if s.config.Mode == Peer && peer.WhatAmI == Client {
@@ -193,6 +197,17 @@ func (f *face) handle(m wire.Network) error {
 		return f.gossip(m)
 	}
 	return nil
+}
+
+// userOf returns the user of a message, which says that it is one of said.
+func (f *face) userOf(said []byte) string {
+	if !f.names {
+		return ""
+	}
+	if f.user != string(said) {
+		f.user = string(said)
+	}
+	return f.user
 }
 
 // expand returns the text of a key, which is valid until the next call. It is empty if the key's

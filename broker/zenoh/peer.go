@@ -170,7 +170,7 @@ func (s *Session) admit(ctx context.Context, link transport.Link) {
 		s.log.Info("peer not accepted", "link", link.Info().Remote, "error", err)
 		return
 	}
-	s.servePeer(t, wire.Hello{}, func() {})
+	s.servePeer(t, false, wire.Hello{}, func() {})
 }
 
 // keepDialled keeps a connection to an endpoint and calls ready when it is first connected.
@@ -181,7 +181,7 @@ func (s *Session) keepDialled(ctx context.Context, endpoint string, ready func()
 		switch {
 		case err == nil:
 			retry.Reset()
-			s.servePeer(t, wire.Hello{}, ready)
+			s.servePeer(t, true, wire.Hello{}, ready)
 		case errors.Is(err, transport.ErrConnected):
 			ready()
 			s.waitForChange(ctx)
@@ -208,8 +208,8 @@ func (s *Session) waitForChange(ctx context.Context) {
 
 // servePeer serves a transport to a peer or router. If the node was found by scouting or gossip and
 // the connection fails, the node is dialled again.
-func (s *Session) servePeer(t *transport.Transport, found wire.Hello, ready func()) {
-	f := newFace(s, t)
+func (s *Session) servePeer(t *transport.Transport, dialled bool, found wire.Hello, ready func()) {
+	f := newFace(s, t, dialled)
 	if f.guest == nil {
 		f.neighbour = s.peers.gossip.Join(f.peer.ZID, f.peer.WhatAmI)
 	}
@@ -297,7 +297,7 @@ func (s *Session) dialFound(node wire.Hello) {
 		switch {
 		case err == nil:
 			forget()
-			s.servePeer(t, node, func() {})
+			s.servePeer(t, true, node, func() {})
 			return
 		case errors.Is(err, transport.ErrConnected), s.IsClosed():
 			forget()

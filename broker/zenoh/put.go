@@ -23,6 +23,8 @@ type PutOptions struct {
 	Express            bool // send at once instead of waiting to share a batch with other messages
 	Reliability        Reliability
 	AllowedDestination Locality
+	// Repeats sends it only to those from whom a router has kept the same value; see [Sample.Private].
+	Repeats bool
 }
 
 // DeleteOptions configures a deletion; nil means the defaults.
@@ -35,6 +37,8 @@ type DeleteOptions struct {
 	Express            bool
 	Reliability        Reliability
 	AllowedDestination Locality
+	// Repeats sends it only to those from whom a router has kept the same value; see [Sample.Private].
+	Repeats bool
 }
 
 // Put publishes a value with a key. It returns when the value is queued for the connections and for
@@ -52,7 +56,7 @@ func (s *Session) Put(ctx context.Context, key KeyExpr, payload ZBytes, o *PutOp
 			qos:        qosOf(o.Priority, o.CongestionControl, wire.Drop, o.Express),
 			bestEffort: o.Reliability == ReliabilityBestEffort,
 		},
-		destination: o.AllowedDestination,
+		destination: o.AllowedDestination, repeats: o.Repeats,
 	})
 }
 
@@ -67,7 +71,7 @@ func (s *Session) Delete(ctx context.Context, key KeyExpr, o *DeleteOptions) err
 			qos:        qosOf(o.Priority, o.CongestionControl, wire.Drop, o.Express),
 			bestEffort: o.Reliability == ReliabilityBestEffort,
 		},
-		destination: o.AllowedDestination,
+		destination: o.AllowedDestination, repeats: o.Repeats,
 	})
 }
 
@@ -79,6 +83,7 @@ func qosOf(p Priority, c CongestionControl, fallback wire.CongestionControl, exp
 type publication struct {
 	Sample
 	destination Locality
+	repeats     bool
 }
 
 // target is a node that receives a message, with the key in the form for that node.
@@ -176,7 +181,7 @@ func (p *publication) deliver(subscribers []*Subscriber) {
 // send queues the publication for each node. An error for one node does not affect the others.
 func (p *publication) send(ctx context.Context, targets []target) error {
 	m := pushes.Get().(*wire.Push)
-	m.QoS = p.qos
+	m.QoS, m.Repeats = p.qos, p.repeats
 	p.put(&m.Data)
 	how := transport.Delivery{QoS: p.qos, BestEffort: p.bestEffort}
 	var err error

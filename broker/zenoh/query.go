@@ -26,6 +26,7 @@ type inquiry struct {
 	attachment []byte
 	encoding   Encoding
 	source     SourceInfo
+	user       string
 
 	// number of queryables that have not finished, plus one while the query is being distributed
 	open atomic.Int32
@@ -79,6 +80,9 @@ func (q *Query) Attachment() ZBytes { return q.in.attachment }
 
 // SourceInfo returns the source of the query, if it is known.
 func (q *Query) SourceInfo() SourceInfo { return q.in.source }
+
+// User returns the user of the session that has sent the query, like that of [Sample].
+func (q *Query) User() string { return q.in.user }
 
 // AcceptsAnyKey reports whether replies may have any key, not only keys that match the query.
 func (q *Query) AcceptsAnyKey() bool { return q.in.parameters.has(ParameterAnyKE) }

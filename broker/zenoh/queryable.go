@@ -110,7 +110,7 @@ func (q *Queryable) Drop() { _ = q.Undeclare(q.s.ctx) }
 
 // request passes a query of another node to the queryables.
 func (f *face) request(m *wire.Request) {
-	in := &inquiry{s: f.s, face: f, id: m.ID, qos: m.QoS, key: f.key(&m.Key), timeout: m.Timeout}
+	in := &inquiry{s: f.s, face: f, id: m.ID, qos: m.QoS, key: f.key(&m.Key), timeout: m.Timeout, user: f.userOf(m.User)}
 	in.fill(&m.Query, f.t)
 	f.s.inquire(in, m.Target, false)
 }

@@ -30,9 +30,11 @@ type Sample struct {
 	encoding   Encoding
 	timestamp  Timestamp
 	source     SourceInfo
+	user       string
 	qos        wire.QoS
 	kind       SampleKind
 	bestEffort bool
+	private    bool
 }
 
 // KeyExpr returns the key.
@@ -55,6 +57,14 @@ func (s Sample) Timestamp() Timestamp { return s.timestamp }
 
 // SourceInfo returns the source of the sample, if the publisher has sent it.
 func (s Sample) SourceInfo() SourceInfo { return s.source }
+
+// User returns the user of the session that has published the sample. It is "" unless this session
+// has connected to a router that tells it: package router does for the users of its Config.Users.
+func (s Sample) User() string { return s.user }
+
+// Private reports whether the router, which then tells the user too, has kept the sample from users
+// who may not do everything. [PutOptions] can repeat it for them.
+func (s Sample) Private() bool { return s.private }
 
 // Priority returns the priority with which the sample was sent.
 func (s Sample) Priority() Priority { return s.qos.Priority }

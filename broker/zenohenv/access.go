@@ -2,6 +2,8 @@ package zenohenv
 
 import (
 	"context"
+	"net"
+	"net/netip"
 
 	"github.com/hpcclab/oaas-go/api/fault"
 	"github.com/hpcclab/oaas-go/auth"
@@ -17,7 +19,7 @@ const Parts = "oaas-parts"
 func Users(authority *auth.Authority, key string) func(name string) (*router.User, error) {
 	return func(name string) (*router.User, error) {
 		if name == Parts && key != "" {
-			return &router.User{Password: key}, nil
+			return &router.User{Password: key, Relays: true}, nil
 		}
 		caller, password := authority.ZenohUser(name)
 		switch {
@@ -36,12 +38,24 @@ func Users(authority *auth.Authority, key string) func(name string) (*router.Use
 		if len(keys) == 0 {
 			return nil, fault.New(fault.Forbidden, "%s may not use Zenoh: this needs the role %s, or the token of a device", caller, auth.Invoker)
 		}
-		return &router.User{Password: password, Rules: rulesFor(caller, keys, except), Follow: follow(authority, caller)}, nil
+		return &router.User{Password: password, Rules: rulesFor(caller, keys, except), Private: caller.Device == "", Follow: follow(authority, caller)}, nil
+	}
+}
+
+// Refused returns what a router needs to have the audit log record sessions that it does not admit.
+func Refused(record func(context.Context, auth.Event)) func(address string, reason error) {
+	return func(address string, reason error) {
+		ctx := auth.Through(context.Background(), "zenoh")
+		if from, err := netip.ParseAddrPort(address); err == nil {
+			ctx = auth.At(ctx, net.TCPAddrFromAddrPort(from))
+		}
+		record(ctx, auth.Event{Action: auth.ActionLogin, Reason: reason.Error()})
 	}
 }
 
 // rulesFor returns what a session can do with its keys. A device can do everything with them. Others
-// ask the grid, which knows the rules of the classes, and get no publications, of which it does not.
+// only reach the grid, which knows the rules of the classes, and get no publications, of which it
+// does not.
 func rulesFor(caller *auth.Caller, keys, except []string) []router.Rule {
 	if caller.Device != "" {
 		return []router.Rule{{Permission: "allow", Messages: router.Messages(), KeyExprs: keys}}

@@ -144,6 +144,12 @@ func TestUpgrade(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
+			known, err := receiver.Liveliness().Get(t.Context(), key, nil, nil)
+			if err != nil {
+				t.Fatal(err)
+			}
+			for range known { // it ends after the router knows of the subscriber
+			}
 			sender, w, err := open()
 			if err != nil {
 				t.Fatal(err)

@@ -23,9 +23,15 @@ func (g guarded) Observe(fn func(name string, spec *odgm.Class)) (stop func()) {
 	return g.behind.Observe(fn)
 }
 
-// recognize returns a context with the caller of a message, from its attachment: the owner of a
-// credential, or a method that proves itself. For others, the router has admitted their session.
-func (e *Endpoint) recognize(ctx context.Context, beside map[string]string) (context.Context, error) {
+// sessions is an [auth.Entrance] that knows the users of the router.
+type sessions interface {
+	ZenohUser(user string) *auth.Caller
+}
+
+// recognize returns a context with the caller of a message: from its attachment, the owner of a
+// credential or a method that proves itself; else the user of its session, if the router tells it.
+// The router has admitted the sessions of all others.
+func (e *Endpoint) recognize(ctx context.Context, user string, beside map[string]string) (context.Context, error) {
 	if e.cfg.Entrance == nil {
 		return ctx, nil
 	}
@@ -41,6 +47,11 @@ func (e *Endpoint) recognize(ctx context.Context, beside map[string]string) (con
 	case caller.Issuer == auth.OfPlatform: // it asks nobody
 		return known, nil
 	case credential == "" && !caller.Known():
+		if of, ok := e.cfg.Entrance.(sessions); ok && user != "" {
+			if owner := of.ZenohUser(user); owner != nil {
+				return auth.With(ctx, owner), nil
+			}
+		}
 		return auth.With(ctx, auth.ZenohSession), nil
 	}
 	return known, nil

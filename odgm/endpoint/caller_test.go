@@ -7,11 +7,16 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
+	"github.com/hpcclab/oaas-go/api/opackage"
+	"github.com/hpcclab/oaas-go/api/oprc"
 	"github.com/hpcclab/oaas-go/auth"
 	"github.com/hpcclab/oaas-go/broker/keys"
 	"github.com/hpcclab/oaas-go/broker/zenoh"
 	"github.com/hpcclab/oaas-go/broker/zenohenv"
 	"github.com/hpcclab/oaas-go/odgm"
+	"github.com/hpcclab/oaas-go/odgm/object"
 )
 
 // login opens a session on the network with a user.
@@ -167,5 +172,164 @@ func TestCallers(t *testing.T) {
 	}
 	if got := value(guest, "iot.lamp/t1/light", wrong); got != "off" {
 		t.Errorf("an open platform answers %s", got)
+	}
+}
+
+// Who has a session with the token of a platform is its owner for the rules of classes and the audit
+// log, although the messages have no credential.
+func TestUsersOfSessions(t *testing.T) {
+	authority, text := auth.NewAuthority(auth.Config{}), map[string]string{}
+	document := auth.Document{Protected: true}
+	for _, owner := range []auth.Token{
+		{Name: "t1", Device: "iot.lamp/t1"}, {Name: "a1", Device: "iot.lamp/a1"}, {Name: "alice", Role: auth.Invoker, Package: "iot"}, {Name: "root", Role: auth.Operator},
+	} {
+		token, secret := auth.NewToken(owner, time.Now())
+		document.Tokens, text[owner.Name] = append(document.Tokens, token), secret
+	}
+	if err := authority.Set(&document); err != nil {
+		t.Fatal(err)
+	}
+	r := newGuardedRig(t, Config{}, authority)
+	mine := "caller.subject == object.entries.owner"
+	r.deploy(odgm.Class{Name: "iot.lamp", Package: "iot", Partitions: 2, Devices: &odgm.Devices{}, Rights: &opackage.Access{Read: mine, Write: mine}})
+	r.deploy(odgm.Class{Name: "iot.lab.oven", Package: "iot.lab", Devices: &odgm.Devices{}})
+	sessions := map[string]*zenoh.Session{}
+	for name := range text {
+		s, err := r.login(auth.ZenohLogin(text[name]))
+		if err != nil {
+			t.Fatal(err)
+		}
+		sessions[name] = s
+	}
+	put := func(name, key, value string) {
+		t.Helper()
+		if err := sessions[name].Put(t.Context(), zenoh.MustKeyExpr(key), []byte(value), &zenoh.PutOptions{CongestionControl: zenoh.CongestionControlBlock}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	value := func(name, key string, payload []byte) string {
+		t.Helper()
+		list := r.askOn(sessions[name], key, nil, &zenoh.GetOptions{Payload: payload})
+		if len(list) != 1 {
+			return fmt.Sprint(len(list), " answers")
+		}
+		return string(list[0].payload) + list[0].failure
+	}
+
+	// A device writes its own object, whatever the rules are, and others see only theirs.
+	put("t1", "iot.lamp/t1/light", "on")
+	until(t, "the device is on", func() bool { return value("t1", "iot.lamp/t1/light", nil) == "on" })
+	put("alice", "iot.lamp/a1", `{"owner": "alice", "light": 1}`)
+	until(t, "alice has a lamp", func() bool { return value("alice", "iot.lamp/a1/light", nil) == "1" })
+	if got := value("alice", "iot.lamp/t1/light", nil); !strings.Contains(got, "No object exists") {
+		t.Errorf("alice reads the lamp of nobody: %s", got)
+	}
+	if got := value("alice", "iot.lamp/t1/light", []byte("off")); !strings.Contains(got, "alice may not write") {
+		t.Errorf("alice writes the lamp of nobody: %s", got)
+	}
+	if got := value("root", "iot.lamp/t1/light", nil); got != "on" {
+		t.Errorf("an operator gets %s", got)
+	}
+
+	// An object with the same id in another partition is not the device.
+	other := 1 - odgm.PartitionOf("t1", 2)
+	if got := value("t1", fmt.Sprintf("oprc/iot.lamp/%d/objects/t1", other), nil); !strings.Contains(got, "own object alone") {
+		t.Errorf("the device reads another object with its id: %s", got)
+	}
+
+	// A key with wildcards reaches no package for which the caller has no role.
+	change, err := proto.Marshal(&oprc.ObjData{Entries: map[string]*oprc.ValData{"heat": {Data: []byte("on")}}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	value("alice", "oprc/iot.$*/0/objects/o1/set", change)
+	if got := value("root", "iot.lab.oven/o1/heat", nil); !strings.Contains(got, "No object exists") {
+		t.Errorf("alice has written an object of another package: %s", got)
+	}
+
+	// What the grid has not accepted reaches no device, whether it is published or asked.
+	heard := make(chan string, 100)
+	for _, name := range []string{"t1", "a1"} {
+		hear := zenoh.Closure[zenoh.Sample]{Call: func(s zenoh.Sample) { heard <- name + " " + string(s.Payload()) }}
+		if _, err := sessions[name].DeclareSubscriber(t.Context(), zenoh.MustKeyExpr("iot.lamp/"+name+"/desired/**"), hear, nil); err != nil {
+			t.Fatal(err)
+		}
+		ask := zenoh.Closure[*zenoh.Query]{Call: func(*zenoh.Query) { heard <- name + " is asked" }}
+		if _, err := sessions[name].DeclareQueryable(t.Context(), zenoh.MustKeyExpr("iot.lamp/"+name+"/call/reboot"), ask, nil); err != nil {
+			t.Fatal(err)
+		}
+		value(name, "iot.lamp/"+name+"/light", nil) // the router knows both
+	}
+	put("alice", "iot.lamp/t1/desired/light", "hers")
+	r.askOn(sessions["alice"], "iot.lamp/t1/call/reboot", nil, &zenoh.GetOptions{Payload: []byte("now"), Target: zenoh.QueryTargetAll})
+	put("alice", "iot.lamp/a1/desired/light", "2")
+	select {
+	case got := <-heard:
+		if got != "a1 2" {
+			t.Errorf("a device hears %q, want the wish of alice for her own", got)
+		}
+	case <-time.After(20 * time.Second):
+		t.Error("the wish of alice for her own lamp does not arrive")
+	}
+}
+
+// What a caller puts reaches each subscriber once: those who decide for themselves from the caller, and
+// a device from the grid.
+func TestPrivateValuesComeOnce(t *testing.T) {
+	authority, text := auth.NewAuthority(auth.Config{}), map[string]string{}
+	document := auth.Document{Protected: true}
+	for _, owner := range []auth.Token{
+		{Name: "t1", Device: "iot.lamp/t1"}, {Name: "alice", Role: auth.Invoker, Package: "iot"}, {Name: "root", Role: auth.Operator},
+	} {
+		token, secret := auth.NewToken(owner, time.Now())
+		document.Tokens, text[owner.Name] = append(document.Tokens, token), secret
+	}
+	if err := authority.Set(&document); err != nil {
+		t.Fatal(err)
+	}
+	r := newGuardedRig(t, Config{}, authority)
+	r.deploy(odgm.Class{Name: "iot.lamp", Package: "iot", Devices: &odgm.Devices{}})
+	sessions := map[string]*zenoh.Session{"rules": r.session(r.local)}
+	for name := range text {
+		s, err := r.login(auth.ZenohLogin(text[name]))
+		if err != nil {
+			t.Fatal(err)
+		}
+		sessions[name] = s
+	}
+	key, heard := zenoh.MustKeyExpr("iot.lamp/t1/light"), map[string]chan string{}
+	for _, name := range []string{"rules", "t1", "root"} {
+		all := make(chan string, 100)
+		heard[name] = all
+		hear := zenoh.Closure[zenoh.Sample]{Call: func(s zenoh.Sample) { all <- string(s.Payload()) }}
+		if _, err := sessions[name].DeclareSubscriber(t.Context(), key, hear, nil); err != nil {
+			t.Fatal(err)
+		}
+		r.askOn(sessions[name], key.String(), nil, nil) // the router knows it
+	}
+	at := odgm.Target{Class: "iot.lamp", Partition: odgm.AnyPartition, ID: "t1"}
+	for _, value := range []string{"1", "2"} {
+		if err := sessions["alice"].Put(t.Context(), key, []byte(value), &zenoh.PutOptions{CongestionControl: zenoh.CongestionControlBlock}); err != nil {
+			t.Fatal(err)
+		}
+		until(t, "the value is written", func() bool {
+			e, _, err := r.grid.Entry(t.Context(), at, "light")
+			return err == nil && string(e.Data) == value
+		})
+	}
+	if _, err := r.grid.Write(t.Context(), at, object.Change{Puts: []object.Entry{{Key: "light", Data: []byte("3")}}}, odgm.WriteOptions{}); err != nil {
+		t.Fatal(err)
+	}
+	for name, all := range heard {
+		for _, want := range []string{"1", "2", "3"} {
+			select {
+			case got := <-all:
+				if got != want {
+					t.Errorf("%s hears %s, want %s", name, got, want)
+				}
+			case <-time.After(20 * time.Second):
+				t.Fatalf("%s does not hear %s", name, want)
+			}
+		}
 	}
 }

@@ -106,7 +106,7 @@ func (c *class) publish(ctx context.Context, spec *odgm.Class) error {
 // for the router instead of dropping changes: the changes that it has not read yet are in the logs
 // of the shards.
 func (c *class) publishAll(ctx context.Context, stream *odgm.Stream, to audience) {
-	values := &values{c: c, to: to.locality, until: map[string]time.Time{}}
+	values := &values{c: c, to: to.locality, until: map[string]settlings{}}
 	for {
 		change, err := stream.Next(ctx)
 		gap := &odgm.Gap{}

@@ -18,8 +18,12 @@ import (
 	"github.com/hpcclab/oaas-go/odgm/object"
 )
 
-// via marks changes whose values the subscribers on Zenoh have received from the sender itself.
-const via = "zenoh"
+// These mark changes whose values the subscribers on Zenoh have received from the sender itself: all
+// of them, or those from whom the router keeps no private samples.
+const (
+	via        = "zenoh"
+	viaPrivate = "zenoh, private"
+)
 
 // wantPlain adds the declarations for the plain addresses of the class to those that it needs.
 func (c *class) wantPlain(all map[string]func(context.Context) (declared, error), devices bool) {
@@ -69,7 +73,7 @@ func (c *class) takeAt(s zenoh.Sample, answers bool) {
 		return
 	}
 	if err != nil {
-		c.do(s.KeyExpr(), operation, beside, func(context.Context) error { return err })
+		c.do(s.KeyExpr(), operation, s.User(), beside, func(context.Context) error { return err })
 		return
 	}
 	c.checkSpelling(s.KeyExpr(), a)
@@ -78,7 +82,7 @@ func (c *class) takeAt(s zenoh.Sample, answers bool) {
 		lanes = c.e.answers
 	}
 	lanes.put(c.name+"\x00"+a.Object, func() {
-		c.do(s.KeyExpr(), operation, beside, func(ctx context.Context) error {
+		c.do(s.KeyExpr(), operation, s.User(), beside, func(ctx context.Context) error {
 			if auth.From(ctx) == auth.ZenohSession && s.KeyExpr().IsWild() { // the router may have admitted it for other classes
 				return fault.New(fault.Unauthenticated, "an address with wildcards needs a credential in the message")
 			}
@@ -87,7 +91,9 @@ func (c *class) takeAt(s zenoh.Sample, answers bool) {
 				return err
 			}
 			if a.Key != "" && a.String() == key { // else the subscribers have got another key
-				opt.Via = via
+				if opt.Via = via; s.Private() {
+					opt.Via = viaPrivate
+				}
 			}
 			t := odgm.Target{Class: c.name, Partition: odgm.AnyPartition, ID: a.Object}
 			if a.Key == "" && s.Kind() == zenoh.SampleKindDelete {

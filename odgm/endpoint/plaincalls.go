@@ -55,7 +55,7 @@ func (c *class) ask(ctx context.Context, id, entry string, payload []byte) {
 			return
 		}
 		answer.Key += method + ":" + call
-		c.do(key, "answer", nil, func(ctx context.Context) error {
+		c.do(key, "answer", "", nil, func(ctx context.Context) error {
 			t := odgm.Target{Class: c.name, Partition: odgm.AnyPartition, ID: id}
 			_, err := c.e.grid.Write(auth.With(ctx, auth.Platform), t, object.Change{Puts: []object.Entry{answer}}, odgm.WriteOptions{})
 			return err

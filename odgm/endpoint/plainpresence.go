@@ -64,7 +64,7 @@ func (p *presence) take(s zenoh.Sample) {
 	key := s.KeyExpr()
 	a, err := device.Parse(key.String())
 	if err != nil {
-		p.c.do(key, "presence", nil, func(context.Context) error { return fmt.Errorf("liveliness token: %w", err) })
+		p.c.do(key, "presence", "", nil, func(context.Context) error { return fmt.Errorf("liveliness token: %w", err) })
 		return
 	}
 	p.c.checkSpelling(key, a)
@@ -84,7 +84,7 @@ func (p *presence) take(s zenoh.Sample) {
 // which can wait for a method that calls it.
 func (p *presence) report(key zenoh.KeyExpr, id string, connected bool) {
 	p.c.e.answers.put(p.c.name+"\x00"+id, func() {
-		p.c.do(key, "presence", nil, func(ctx context.Context) error {
+		p.c.do(key, "presence", "", nil, func(ctx context.Context) error {
 			p.mu.Lock()
 			_, online := p.online[id]
 			p.mu.Unlock()

@@ -11,7 +11,6 @@ import (
 	"github.com/hpcclab/oaas-go/odgm"
 	"github.com/hpcclab/oaas-go/odgm/device"
 	"github.com/hpcclab/oaas-go/odgm/object"
-	"github.com/hpcclab/oaas-go/odgm/stream"
 )
 
 // values publishes the values of changed entries at their plain addresses, except for those that
@@ -22,8 +21,12 @@ type values struct {
 	// until is when a device's own value may have reached the subscribers before one that was
 	// published here at the same address, although it was committed after it. It is then published
 	// again, so that the last value is the one that the object has.
-	until map[string]time.Time
+	until map[string]settlings
 }
+
+// settlings has that time for all subscribers, and for those who get no private samples: they also get
+// values that others do not.
+type settlings struct{ all, limited time.Time }
 
 const (
 	// settling is the longest time that a device's value usually takes to be committed.
@@ -41,9 +44,10 @@ func (v *values) publish(ctx context.Context, change *odgm.Change) error {
 		e := &change.Entries[i]
 		address := device.Address{Class: v.c.name, Object: change.Object, Key: e.Key}.String()
 		key, err := zenoh.NewKeyExpr(address)
-		if err != nil || e.Via == via && !change.Time.Before(v.until[address]) {
+		if err != nil || e.Via == via && !change.Time.Before(v.until[address].limited) {
 			continue // a key such as a::b has no address on Zenoh
 		}
+		repeats := e.Via == viaPrivate && !change.Time.Before(v.until[address].all)
 		value, err := odgm.ValueOf(ctx, v.c.e.grid, change, e)
 		if err != nil {
 			return err
@@ -56,17 +60,17 @@ func (v *values) publish(ctx context.Context, change *odgm.Change) error {
 		err = v.c.e.send(ctx, v.to, func(where zenoh.Locality) error {
 			if value == nil {
 				return v.c.e.session.Delete(ctx, key, &zenoh.DeleteOptions{
-					Attachment: attachment, Timestamp: stamp, CongestionControl: zenoh.CongestionControlBlock, AllowedDestination: where,
+					Attachment: attachment, Timestamp: stamp, CongestionControl: zenoh.CongestionControlBlock, AllowedDestination: where, Repeats: repeats,
 				})
 			}
 			return v.c.e.session.Put(ctx, key, value, &zenoh.PutOptions{
-				Attachment: attachment, Timestamp: stamp, CongestionControl: zenoh.CongestionControlBlock, AllowedDestination: where,
+				Attachment: attachment, Timestamp: stamp, CongestionControl: zenoh.CongestionControlBlock, AllowedDestination: where, Repeats: repeats,
 			})
 		})
 		if err != nil {
 			return err
 		}
-		v.published(address, e)
+		v.published(address, e.Via, repeats)
 		if value != nil && strings.HasPrefix(e.Key, object.Call) && v.c.spec.Load().Devices != nil {
 			v.c.ask(ctx, change.Object, e.Key, value)
 		}
@@ -74,21 +78,30 @@ func (v *values) publish(ctx context.Context, change *odgm.Change) error {
 	return nil
 }
 
-// published records when a value was published.
-func (v *values) published(address string, e *stream.EntryChange) {
+// published records when a value was published that was written by a way, and whether it was only
+// repeated.
+func (v *values) published(address, by string, repeats bool) {
 	now := time.Now()
 	if len(v.until) >= maxSettling {
 		for address, until := range v.until {
-			if now.After(until) || len(v.until) >= maxSettling {
+			if now.After(until.limited) || len(v.until) >= maxSettling {
 				delete(v.until, address)
 			}
 		}
 	}
-	until := now
-	if e.Via != via {
-		until = now.Add(settling)
+	last := v.until[address]
+	extend := func(until *time.Time, had bool) {
+		at := now
+		if !had {
+			at = now.Add(settling)
+		}
+		if at.After(*until) {
+			*until = at
+		}
 	}
-	if until.After(v.until[address]) {
-		v.until[address] = until
+	extend(&last.limited, by == via)
+	if !repeats {
+		extend(&last.all, by == via || by == viaPrivate)
 	}
+	v.until[address] = last
 }

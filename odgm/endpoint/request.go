@@ -136,7 +136,7 @@ func (r *request) serve() {
 		r.e.metrics.done(operation, err, time.Since(began))
 		endSpan(span, err)
 	}()
-	if ctx, err = r.e.recognize(ctx, r.attachment); err == nil {
+	if ctx, err = r.e.recognize(ctx, r.query.User(), r.attachment); err == nil {
 		err = r.answer(ctx)
 	}
 }

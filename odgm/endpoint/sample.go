@@ -89,7 +89,7 @@ func (c *class) take(s zenoh.Sample) {
 	operation := "put"
 	switch {
 	case s.KeyExpr().IsWild(), key.Kind == keys.ListObjects:
-		c.do(s.KeyExpr(), operation, nil, func(context.Context) error {
+		c.do(s.KeyExpr(), operation, s.User(), nil, func(context.Context) error {
 			return fault.New(fault.InvalidArgument, "its key is not that of an object, an entry or a call")
 		})
 		return
@@ -102,7 +102,7 @@ func (c *class) take(s zenoh.Sample) {
 	}
 	beside := besideOf(s.Attachment())
 	c.e.lanes.put(c.name+"\x00"+key.Partition+"\x00"+key.Object, func() {
-		c.do(s.KeyExpr(), operation, beside, func(ctx context.Context) error {
+		c.do(s.KeyExpr(), operation, s.User(), beside, func(ctx context.Context) error {
 			if key.Kind == keys.InvokeAsync {
 				return c.submit(ctx, key, s.Payload(), beside)
 			}
@@ -121,9 +121,9 @@ func besideOf(attachment []byte) map[string]string {
 	return beside
 }
 
-// do executes the write or call that a sample with the key asks for. The sender gets no answer, so
-// errors can only be logged and counted.
-func (c *class) do(key zenoh.KeyExpr, operation string, beside map[string]string, work func(context.Context) error) {
+// do executes the write or call that a sample with the key asks for. The sender, whose session has a
+// user if the router tells it, gets no answer, so errors can only be logged and counted.
+func (c *class) do(key zenoh.KeyExpr, operation, user string, beside map[string]string, work func(context.Context) error) {
 	began := time.Now()
 	ctx, cancel := context.WithTimeout(c.e.ctx, c.e.cfg.PutTimeout)
 	defer cancel()
@@ -140,7 +140,7 @@ func (c *class) do(key zenoh.KeyExpr, operation string, beside map[string]string
 		c.e.metrics.done(operation, err, time.Since(began))
 		endSpan(span, err)
 	}()
-	if ctx, err = c.e.recognize(ctx, beside); err == nil {
+	if ctx, err = c.e.recognize(ctx, user, beside); err == nil {
 		err = work(ctx)
 	}
 }

@@ -202,12 +202,12 @@ func describe(m wire.Network) string {
 		if m.NodeID != 0 {
 			return "a node id"
 		}
-		return strings.TrimSpace(fmt.Sprintf("%s %s%s", dataName(&m.Data), keyText(&m.Key), payloadText(m.Data.Payload)))
+		return strings.TrimSpace(fmt.Sprintf("%s %s%s", dataName(&m.Data), keyText(&m.Key), payloadText(m.Data.Payload))) + userText(m.User)
 	case *wire.Request:
 		if m.NodeID != 0 {
 			return "a node id"
 		}
-		return strings.TrimSpace(fmt.Sprintf("request %d %s%s", m.ID, keyText(&m.Key), payloadText(m.Query.Parameters)))
+		return strings.TrimSpace(fmt.Sprintf("request %d %s%s", m.ID, keyText(&m.Key), payloadText(m.Query.Parameters))) + userText(m.User)
 	case *wire.Response:
 		if m.IsErr {
 			return fmt.Sprintf("error %d %s%s", m.ID, keyText(&m.Key), payloadText(m.Err.Payload))
@@ -225,6 +225,13 @@ func describe(m wire.Network) string {
 		return answer + declareText(m)
 	}
 	return fmt.Sprintf("%T", m)
+}
+
+func userText(user []byte) string {
+	if user == nil {
+		return ""
+	}
+	return " by " + string(user)
 }
 
 func dataName(d *wire.Data) string {

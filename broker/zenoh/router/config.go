@@ -49,6 +49,9 @@ type Config struct {
 	// Transport.PasswordOf. It is called for each new session. The name "" stands for sessions
 	// without a user: an error means that they need one. Sessions in the same process need none.
 	Users func(name string) (*User, error)
+	// Refused, if not nil, is told of sessions that are not admitted because of their user: the
+	// address that they came from, and the reason.
+	Refused func(address string, reason error)
 
 	Logger *slog.Logger // nil discards all messages
 }

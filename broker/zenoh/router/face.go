@@ -51,6 +51,11 @@ type face struct {
 	// limited is set if the rules are those of the user, who is told what they deny.
 	limited bool
 	denials atomic.Int32 // number of warnings about what they deny
+	// user is that of all messages of the session, if Config.Users knows it, and private keeps them
+	// from limited ones. If relays is set, there is none, and the neighbour itself says both.
+	user            []byte
+	private, relays bool
+	below           atomic.Bool // the neighbour is a router that has dialled this one
 
 	// The following fields are only used by the goroutine that reads the session.
 	prefixes map[uint16]*prefix // key expressions declared by the neighbour
@@ -81,7 +86,7 @@ type face struct {
 }
 
 func newFace(r *Router, kind role, peer transport.Peer, out sender) *face {
-	f := &face{r: r, kind: kind, peer: peer, out: out, interests: map[uint32]*interest{}, plainly: watchers{}, waiting: map[uint32]*query{}, asked: map[*query]struct{}{}}
+	f := &face{r: r, kind: kind, peer: peer, out: out, relays: kind == upstream, interests: map[uint32]*interest{}, plainly: watchers{}, waiting: map[uint32]*query{}, asked: map[*query]struct{}{}}
 	f.log = r.log.With("peer", peer.ZID.String(), "whatami", peer.WhatAmI.String(), "address", peer.Remote)
 	if peer.User != "" {
 		f.log = f.log.With("user", peer.User)

@@ -35,9 +35,14 @@ func (f *face) push(m *wire.Push) error {
 		return nil
 	}
 	m.Key, m.NodeID = fullKey(to.key), 0
+	f.sign(&m.User, &m.Private)
+	m.Repeats = m.Repeats && f.relays
 	f.stamp(&m.Data)
 	how := f.delivery(m.QoS)
 	for _, g := range faces {
+		if !g.isFor(m) {
+			continue
+		}
 		if err := g.out.Send(context.Background(), m, how); err != nil {
 			r.lost(err)
 			continue

@@ -43,6 +43,7 @@ func (f *face) request(m *wire.Request) error {
 		q.finish(&f.later)
 		return nil
 	}
+	f.sign(&m.User, &m.Private)
 	at, err := r.ask(q, key, m)
 	switch {
 	case err != nil:
@@ -78,7 +79,7 @@ func (r *Router) ask(q *query, key keyexpr.KeyExpr, m *wire.Request) ([]asking, 
 	if len(f.asked) >= r.config.Limits.Queries {
 		return nil, tooMuch("%d queries without their final reply", len(f.asked))
 	}
-	for _, g := range r.candidates(f, key, m.Target) {
+	for _, g := range r.candidates(f, key, m) {
 		g.lastRID++
 		g.waiting[g.lastRID] = q
 		q.at = append(q.at, asking{face: g, id: g.lastRID})
@@ -92,8 +93,8 @@ func (r *Router) ask(q *query, key keyexpr.KeyExpr, m *wire.Request) ([]asking, 
 	return append([]asking(nil), q.at...), nil
 }
 
-// candidates returns the faces that receive a query with the given key and target.
-func (r *Router) candidates(f *face, key keyexpr.KeyExpr, target wire.Target) []*face {
+// candidates returns the faces that receive a query with the given key.
+func (r *Router) candidates(f *face, key keyexpr.KeyExpr, m *wire.Request) []*face {
 	var all []*face
 	var best *face
 	var distance uint16
@@ -104,10 +105,10 @@ func (r *Router) candidates(f *face, key keyexpr.KeyExpr, target wire.Target) []
 		for i := range e.by {
 			d := &e.by[i]
 			complete := d.info.Complete && includes
-			if (target == wire.AllComplete && !complete) || !reaches(f, d.face) || !d.face.mayGet(ask, key) {
+			if (m.Target == wire.AllComplete && !complete) || m.Private && d.face.limited || !reaches(f, d.face) || !d.face.mayGet(ask, key) {
 				continue
 			}
-			if complete && target == wire.BestMatching && (best == nil || nearer(d, distance, best)) {
+			if complete && m.Target == wire.BestMatching && (best == nil || nearer(d, distance, best)) {
 				best, distance = d.face, d.info.Distance
 			}
 			if d.face.mark != walk {

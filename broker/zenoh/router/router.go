@@ -17,6 +17,7 @@ import (
 	"io"
 	"log/slog"
 	"net"
+	"strings"
 	"sync"
 	"time"
 
@@ -187,6 +188,10 @@ func (r *Router) serve(ctx context.Context, link transport.Link) {
 			level = slog.LevelDebug // a check of the port, or a router that finds itself in its list
 		} else {
 			err = errors.Join(err, login.refusal)
+		}
+		if errors.Is(err, transport.ErrAuth) && r.config.Refused != nil {
+			_, address, _ := strings.Cut(link.Info().Remote, "/")
+			r.config.Refused(address, err)
 		}
 		r.log.Log(ctx, level, "session refused", "peer", link.Info().Remote, "error", err)
 		return

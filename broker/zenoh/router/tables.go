@@ -198,6 +198,9 @@ func (f *face) declareEntity(k kind, m *wire.Declare) error {
 	if !f.mayDeclare(k, key) {
 		return nil
 	}
+	if k == tokens && m.ID == markerID {
+		f.below.Store(true)
+	}
 	f.r.mu.Lock()
 	defer f.r.mu.Unlock()
 	if k == tokens && f.r.detectLoop(f, m.ID, key) {

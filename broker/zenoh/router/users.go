@@ -14,6 +14,12 @@ type User struct {
 	// Rules, if not nil, limit the sessions of the user to what one of them allows. Otherwise,
 	// Config.Access applies.
 	Rules []Rule
+	// Relays lets the sessions of the user say which user has sent a message, as routers do that pass
+	// on those of others. All other messages are those of the user.
+	Relays bool
+	// Private keeps what the user publishes and asks from all users with Rules, so that those who get
+	// it decide what these learn of it.
+	Private bool
 	// Follow, if not nil, calls end when the user may not be connected any longer, until forget is
 	// called.
 	Follow func(end func()) (forget func())
@@ -24,15 +30,16 @@ const maxDenials = 10
 
 // login is the user of a session that is being opened.
 type login struct {
+	inside  bool  // the session is one of this process that needs no user
 	user    *User // nil if Config.Users does not know the user
 	refusal error // why it was refused
 }
 
 // login has the transport of a new session ask for a user, as Config.Users demands at the moment.
 func (r *Router) login(link transport.LinkInfo, config *transport.Config) *login {
-	l := &login{}
 	static := config.PasswordOf
-	if r.config.Users == nil || static == nil && link.Protocol == "inproc" {
+	l := &login{inside: static == nil && link.Protocol == "inproc"}
+	if r.config.Users == nil || l.inside {
 		return l
 	}
 	guest, err := r.config.Users("")
@@ -57,8 +64,11 @@ func (r *Router) login(link transport.LinkInfo, config *transport.Config) *login
 
 // use gives a session the permissions of its user, and ends it with them.
 func (l *login) use(f *face, t *transport.Transport) (forget func()) {
-	if l.user == nil {
+	if f.relays = l.inside; l.user == nil {
 		return func() {}
+	}
+	if f.relays, f.private = l.user.Relays, l.user.Private; !f.relays {
+		f.user = []byte(f.peer.User)
 	}
 	if l.user.Rules != nil {
 		f.limited, f.rights = true, &rights{}
@@ -73,6 +83,22 @@ func (l *login) use(f *face, t *transport.Transport) (forget func()) {
 		f.log.Info("session ended, because its user may not be connected any longer")
 		t.Abort(wire.CloseInvalid)
 	})
+}
+
+// sign sets the user of a message and for whom it is, unless the neighbour is believed what it says.
+func (f *face) sign(user *[]byte, private *bool) {
+	if !f.relays {
+		*user, *private = f.user, f.private
+	}
+}
+
+// isFor reports whether the session gets a publication that it has subscribed to: a private one, or
+// what repeats it for those who have not got that. Other routers get both for their sessions.
+func (f *face) isFor(m *wire.Push) bool {
+	if m.Private {
+		return !f.limited
+	}
+	return !m.Repeats || f.limited || f.kind == upstream || f.below.Load()
 }
 
 // explain tells a limited user why a query has no replies.

@@ -24,6 +24,10 @@ func TestUsers(t *testing.T) {
 		switch {
 		case name == "lamp":
 			return &User{Password: "p", Rules: []Rule{{Permission: "allow", Messages: Messages(), KeyExprs: []string{"lamp/**"}}}, Follow: follow}, nil
+		case name == "router":
+			return &User{Password: "p", Relays: true}, nil
+		case name == "guarded":
+			return &User{Password: "p", Private: true}, nil
 		case name == "" && open.Load():
 			return &User{Follow: follow}, nil
 		}
@@ -50,7 +54,7 @@ func TestUsers(t *testing.T) {
 	inside.say(sub(1, "**"))
 	inside.sync()
 	lamp.say(putOf("lamp/a", "yes"), putOf("other", "no"), putOf("*/a", "no"), putOf("lamp", "yes"))
-	inside.hears("put lamp/a yes", "put lamp yes")
+	inside.hears("put lamp/a yes by lamp", "put lamp yes by lamp")
 	lamp.say(get(1, "other", wire.BestMatching))
 	if got := <-lamp.heard; !strings.HasPrefix(got, "error 1 ") {
 		t.Errorf("the answer to a query that is denied is %s", got)
@@ -59,5 +63,44 @@ func TestUsers(t *testing.T) {
 	endGuest()
 	<-guest.ended
 	lamp.say(putOf("lamp/a", "still"))
-	inside.hears("put lamp/a still")
+	inside.hears("put lamp/a still by lamp")
+
+	// Only routers are believed whose messages they pass on.
+	relay := dial(t, r, transport.Config{User: "router", Password: "p"})
+	inside.say(qabl(2, "**"))
+	inside.sync()
+	claimed, query := putOf("lamp/a", "hello"), get(2, "lamp/a", wire.BestMatching)
+	claimed.User, query.User = []byte("boss"), []byte("boss")
+	lamp.say(claimed, query)
+	inside.hears("put lamp/a hello by lamp", "request 1 lamp/a by lamp")
+	relay.say(claimed, query, putOf("lamp/a", "mine"))
+	inside.hears("put lamp/a hello by boss", "request 2 lamp/a by boss", "put lamp/a mine")
+	lamp.say(sub(1, "lamp/**"))
+	lamp.sync()
+	inside.say(claimed)
+	lamp.hears("put lamp/a hello by boss")
+
+	// What some users publish and ask is only for those who decide about it.
+	guarded := dial(t, r, transport.Config{User: "guarded", Password: "p"})
+	lamp.say(qabl(2, "lamp/**"))
+	lamp.sync()
+	guarded.say(putOf("lamp/a", "secret"), get(3, "lamp/a", wire.All))
+	inside.hears("put lamp/a secret by guarded", "request 3 lamp/a by guarded")
+	relay.say(&wire.Push{Key: wire.Key("lamp/a"), QoS: wire.QoSDeclare, User: []byte("guarded"), Private: true})
+	inside.hears("put lamp/a by guarded")
+	relay.say(putOf("lamp/a", "public"))
+	lamp.hears("put lamp/a public")
+
+	// Those from whom it is kept get what repeats it, also behind another router.
+	relay.say(sub(1, "lamp/**"))
+	relay.sync()
+	repeated := putOf("lamp/a", "accepted")
+	repeated.Repeats = true
+	inside.say(repeated, putOf("lamp/a", "next"))
+	lamp.hears("put lamp/a accepted", "put lamp/a next")
+	relay.hears("put lamp/a next")
+	relay.say(declareToken(markerID, markerKey(wire.NewZID(), "0")))
+	relay.sync()
+	inside.say(repeated)
+	relay.hears("put lamp/a accepted")
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"runtime"
 	"sync"
 	"time"
 
@@ -174,10 +175,12 @@ func (t *Transport) write() {
 	silent := time.NewTimer(pause)
 	defer silent.Stop()
 	var list [gather][]byte
+	few := true // whether the last write had few messages
 	for {
 		n, from, last := t.next(&list)
 		switch {
 		case n > 0:
+			few = n == 1 && len(list[0]) < 1<<10
 			if err := t.handOver(list[:n]); err != nil {
 				t.endWrite(err)
 			}
@@ -198,6 +201,9 @@ func (t *Transport) write() {
 		}
 		select {
 		case <-t.wake:
+			if few { // so others that are ready to send share the next one
+				runtime.Gosched()
+			}
 		case <-t.done:
 		case <-silent.C:
 			t.rest()

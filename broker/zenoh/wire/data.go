@@ -9,6 +9,9 @@ const (
 	extBudget      = 0x25
 	extTimeout     = 0x26
 	extResponder   = 0x43
+	extUser        = 0x4e // this and the next two are of this project; others skip them
+	extPrivate     = 0x0e
+	extRepeats     = 0x0d
 	extQueryable   = 0x21
 	extUndeclared  = 0x5f
 	extSourceInfo  = 0x41
@@ -35,6 +38,14 @@ func (c *chain) nodeID(id uint16) {
 	if id != 0 {
 		c.z64(extNodeID, uint64(id))
 	}
+}
+
+// sender appends the user of the session that has sent a message, and for whom it is.
+func (c *chain) sender(user []byte, private bool) {
+	if len(user) > 0 {
+		c.bytes(extUser, user)
+	}
+	c.unit(extPrivate, private)
 }
 
 // narrow returns the value of an extension, which must not exceed bound.

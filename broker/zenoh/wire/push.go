@@ -8,12 +8,15 @@ type Push struct {
 	// is in Data
 	Timestamp Timestamp
 	NodeID    uint16 // where the message entered a tree of routers; 0 means absent
+	User      []byte // of the session that has sent the message, as a router says
+	Private   bool   // not for users with limits
+	Repeats   bool   // only for those who have not got the private message with the same value
 	Data      Data
 }
 
 func (m *Push) decode(r *reader, h byte) {
 	m.Key = r.wireExpr(h)
-	m.QoS, m.Timestamp, m.NodeID = QoS{}, Timestamp{}, 0
+	m.QoS, m.Timestamp, m.NodeID, m.User, m.Private, m.Repeats = QoS{}, Timestamp{}, 0, nil, false, false
 	if h&flagZ != 0 {
 		m.decodeExtensions(r)
 	}
@@ -31,6 +34,12 @@ func (m *Push) decodeExtensions(r *reader) {
 			m.Timestamp = r.timestampIn(&e)
 		case extNodeID:
 			m.NodeID = uint16(r.narrow(&e, bound16))
+		case extUser:
+			m.User = e.Body
+		case extPrivate:
+			m.Private = true
+		case extRepeats:
+			m.Repeats = true
 		default:
 			r.skip(&e)
 		}
@@ -62,12 +71,14 @@ func (m *Push) check() error {
 func (m *Push) appendEnvelope(b []byte) []byte {
 	start := len(b)
 	b = m.Key.append(append(b, idPush|m.Key.flags()))
-	if m.QoS == (QoS{}) && m.NodeID == 0 && m.Timestamp.IsZero() {
+	if m.QoS == (QoS{}) && m.NodeID == 0 && m.Timestamp.IsZero() && len(m.User) == 0 && !m.Private && !m.Repeats {
 		return b
 	}
 	c := chain{b: b}
 	c.qos(m.QoS)
 	c.timestamp(&m.Timestamp)
 	c.nodeID(m.NodeID)
+	c.sender(m.User, m.Private)
+	c.unit(extRepeats, m.Repeats)
 	return c.close(start)
 }

@@ -123,10 +123,10 @@ func (g generator) lease() time.Duration { return time.Duration(g.IntN(100_000))
 func (g generator) network() Message {
 	switch g.IntN(7) {
 	case 0:
-		return &Push{Key: g.key(), QoS: g.qos(), Timestamp: g.stamp(), NodeID: g.maybeNode(), Data: g.data()}
+		return &Push{Key: g.key(), QoS: g.qos(), Timestamp: g.stamp(), NodeID: g.maybeNode(), User: g.text(20), Private: g.coin(), Repeats: g.coin(), Data: g.data()}
 	case 1:
 		m := &Request{ID: g.u32(), Key: g.key(), QoS: g.qos(), Timestamp: g.stamp(), Target: Target(g.IntN(3)), Budget: g.u32(),
-			Timeout: g.lease(), NodeID: g.maybeNode(), Query: Query{Consolidation: Consolidation(g.IntN(4)), Parameters: g.text(50),
+			Timeout: g.lease(), NodeID: g.maybeNode(), User: g.text(20), Private: g.coin(), Query: Query{Consolidation: Consolidation(g.IntN(4)), Parameters: g.text(50),
 				Source: g.source(), Payload: g.blob(300), Attachment: g.blob(300), Extra: g.extra()}}
 		if m.Query.Payload != nil {
 			m.Query.Encoding = g.encoding()
@@ -287,7 +287,7 @@ func TestRelay(t *testing.T) {
 		var relayed Message
 		switch m := m.(type) {
 		case *Push:
-			relayed = &Push{Key: key, QoS: m.QoS, Timestamp: m.Timestamp, NodeID: m.NodeID, Data: Data{Raw: m.Data.Encoded()}}
+			relayed = &Push{Key: key, QoS: m.QoS, Timestamp: m.Timestamp, NodeID: m.NodeID, User: m.User, Private: m.Private, Repeats: m.Repeats, Data: Data{Raw: m.Data.Encoded()}}
 			m.Key = key
 			want = show(m)
 		case *Request:

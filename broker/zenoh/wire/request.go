@@ -43,6 +43,8 @@ type Request struct {
 	Budget    uint32        // maximum number of replies; 0 means absent
 	Timeout   time.Duration // in milliseconds on the wire; 0 means absent
 	NodeID    uint16
+	User      []byte // of the session that has sent the query, as a router says
+	Private   bool   // not for users with limits
 	Query     Query
 }
 
@@ -91,6 +93,10 @@ func (m *Request) decode(r *reader, h byte) {
 			m.Timeout = time.Duration(min(e.Value, maxMillis)) * time.Millisecond
 		case extNodeID:
 			m.NodeID = uint16(r.narrow(&e, bound16))
+		case extUser:
+			m.User = e.Body
+		case extPrivate:
+			m.Private = true
 		default:
 			r.skip(&e)
 		}
@@ -157,6 +163,7 @@ func (m *Request) AppendHead(b []byte) (head, tail []byte, err error) {
 		c.z64(extTimeout, uint64(max(m.Timeout.Milliseconds(), 1)))
 	}
 	c.nodeID(m.NodeID)
+	c.sender(m.User, m.Private)
 	b = c.close(start)
 	if m.Query.Raw != nil {
 		return b, m.Query.Raw, nil
