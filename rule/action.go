@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -41,6 +42,9 @@ type Action struct {
 	Event event.Event
 	// lane names what has an order: the key of a publication, or the target.
 	lane string
+	// depth and traceparent say what has led to the action. An event for a sink has them as attributes, too.
+	depth       uint32
+	traceparent string
 }
 
 // Takes reports whether a message is on the key of the rule, or among its events. Whether its
@@ -95,17 +99,17 @@ func (r *Rule) Apply(m *Message) (*Action, error) {
 			return nil, err
 		}
 	}
-	a := &Action{lane: m.Key}
+	a := &Action{lane: m.Key, depth: m.Depth + 1, traceparent: m.Traceparent}
 	a.Kind, a.Address = r.To.target()
 	if err := r.setData(a, m, scope); err != nil {
 		return nil, err
 	}
 	a.Event.ID, a.Event.Time = m.ID, m.Time
-	a.Event.Extensions = map[string]any{event.AttrDepth: int32(m.Depth + 1)}
-	if m.Traceparent != "" {
-		a.Event.Extensions[event.AttrTraceparent] = m.Traceparent
-	}
 	if a.Kind == toSink {
+		a.Event.Extensions = map[string]any{event.AttrDepth: int32(a.depth)}
+		if a.traceparent != "" {
+			a.Event.Extensions[event.AttrTraceparent] = a.traceparent
+		}
 		return a, r.setAttributes(a, m, scope)
 	}
 	without := "/*$?#"
@@ -135,27 +139,40 @@ func (r *Rule) scope(m *Message, captured []string) (*condition.Scope, error) {
 			return nil, fault.Wrap(fault.DecodeError, err, "payload of %d bytes in format %s", len(m.Payload), r.From.Format)
 		}
 	}
-	return condition.NewScope(func(name string) any { // for each name once
+	return condition.NewScope(func(name string) any {
 		switch name {
 		case "value":
 			return value
 		case "key":
 			return m.Key
 		case "event":
-			return attributesOf(m.Event)
+			return (*attributes)(m.Event)
 		}
 		return captured[slices.Index(r.keys.names, name)]
 	}), nil
 }
 
-func attributesOf(e *event.Event) map[string]any {
-	attributes := e.Attributes()
-	for name, value := range attributes {
-		if n, is := value.(int32); is {
-			attributes[name] = int64(n)
-		}
+// attributes are the fields of the variable event.
+type attributes event.Event
+
+// Field implements condition.Fields.
+func (a *attributes) Field(name string) any { return wide((*event.Event)(a).Attribute(name)) }
+
+// All implements condition.Fields.
+func (a *attributes) All() map[string]any {
+	all := (*event.Event)(a).Attributes()
+	for name, value := range all {
+		all[name] = wide(value)
 	}
-	return attributes
+	return all
+}
+
+// wide returns an attribute as expressions have it: their integers have 64 bits.
+func wide(value any) any {
+	if n, is := value.(int32); is {
+		return int64(n)
+	}
+	return value
 }
 
 // setData sets what is sent: the value of the expression, or what came.
@@ -275,7 +292,10 @@ func (a *Action) record() *record.Event {
 	ev := &record.Event{
 		Id: e.ID, Type: e.Type, Subject: e.Subject, Data: e.Data, ContentType: e.DataContentType, Time: e.Time.UnixNano(),
 		Method: a.Kind, Key: a.Address, Object: a.lane, Target: &record.Target{Source: e.Source},
-		Extensions: map[string]string{},
+		Extensions: map[string]string{event.AttrDepth: strconv.FormatUint(uint64(a.depth), 10)},
+	}
+	if a.traceparent != "" {
+		ev.Extensions[event.AttrTraceparent] = a.traceparent
 	}
 	for name, value := range e.Extensions {
 		ev.Extensions[name] = fmt.Sprint(value)
@@ -295,6 +315,7 @@ func actionOf(ev *record.Event) *Action {
 	for name, value := range ev.GetExtensions() {
 		a.Event.Extensions[name] = value
 	}
+	a.depth, a.traceparent = event.Depth(a.Event), ev.GetExtensions()[event.AttrTraceparent]
 	if a.Event.Data == nil && a.Event.DataContentType != "" {
 		a.Event.Data = []byte{} // an empty text, which protobuf cannot tell from no data
 	}

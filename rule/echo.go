@@ -54,7 +54,7 @@ func (e *Engine) echo(a *Action) {
 		m := &Message{Key: at.String()}
 		for _, f := range flows {
 			if f.rule.Load().Takes(m) {
-				f.echoes.add(m.Key, entry.Data, depthOf(a))
+				f.echoes.add(m.Key, entry.Data, a.depth)
 			}
 		}
 	}

@@ -30,6 +30,7 @@ import (
 	"github.com/hpcclab/oaas-go/broker/zenoh"
 	"github.com/hpcclab/oaas-go/odgm/engine"
 	"github.com/hpcclab/oaas-go/odgm/engine/backend"
+	"github.com/hpcclab/oaas-go/odgm/shard"
 )
 
 // Config configures an Engine.
@@ -217,6 +218,9 @@ func (e *Engine) Receive(name string, events []event.Event) error {
 	if r := f.rule.Load(); r.From.Event == nil {
 		return fault.New(fault.InvalidArgument, "rule %s takes what is published on %s; for events, it needs from: {event: {}}", name, r.From.Key)
 	}
+	if len(events) == 1 {
+		return begin(f.accept, EventMessage(&events[0]))()
+	}
 	taking := make([]func() error, len(events))
 	for i := range events {
 		taking[i] = begin(f.accept, EventMessage(&events[i]))
@@ -232,15 +236,27 @@ func (e *Engine) Receive(name string, events []event.Event) error {
 
 // publish publishes the data of an action.
 func (e *Engine) publish(ctx context.Context, a *Action) error {
-	traceparent, _ := a.Event.Extensions[event.AttrTraceparent].(string)
-	beside := map[string]string{keys.Depth: strconv.FormatUint(uint64(depthOf(a)), 10)}
+	return e.put(ctx, a.Address, a.Event.Data, a.Event.DataContentType, besideOf(a.depth, a.traceparent), zenoh.LocalityAny)
+}
+
+// besideOf returns the attachment of a publication. Most have no trace, and one of a few depths.
+func besideOf(depth uint32, traceparent string) []byte {
+	if known := untraced(); traceparent == "" && int(depth) < len(known) {
+		return known[depth]
+	}
+	beside := map[string]string{keys.Depth: strconv.FormatUint(uint64(depth), 10)}
 	if traceparent != "" {
 		beside[keys.Traceparent] = traceparent
 	}
-	return e.put(ctx, a.Address, a.Event.Data, a.Event.DataContentType, keys.EncodeAttachment(beside), zenoh.LocalityAny)
+	return keys.EncodeAttachment(beside)
 }
 
-func depthOf(a *Action) uint32 { return event.Depth(a.Event) }
+var untraced = sync.OnceValue(func() (all [shard.DefaultMaxDepth + 1][]byte) {
+	for depth := range all {
+		all[depth] = keys.EncodeAttachment(map[string]string{keys.Depth: strconv.Itoa(depth)})
+	}
+	return all
+})
 
 func (e *Engine) put(ctx context.Context, key string, payload []byte, contentType string, beside []byte, to zenoh.Locality) error {
 	expr, err := zenoh.NewKeyExpr(key)

@@ -111,7 +111,7 @@ func TestDiscard(t *testing.T) {
 	r.apply("rules:" + other)
 	for _, want := range []int{http.StatusNoContent, http.StatusNotFound} {
 		w := httptest.NewRecorder()
-		r.engine.Handler().ServeHTTP(w, httptest.NewRequest(http.MethodDelete, "/rules/old", nil))
+		r.serve(w, httptest.NewRequest(http.MethodDelete, "/rules/old", nil))
 		if w.Code != want {
 			t.Errorf("the answer is %d %s, want %d", w.Code, w.Body, want)
 		}
@@ -195,7 +195,7 @@ func (r *rig) post(rule, event string) *httptest.ResponseRecorder {
 	request := httptest.NewRequest(http.MethodPost, "/rules/"+rule, strings.NewReader(event))
 	request.Header.Set("Content-Type", "application/cloudevents+json")
 	w := httptest.NewRecorder()
-	r.engine.Handler().ServeHTTP(w, request)
+	r.serve(w, request)
 	return w
 }
 
@@ -324,7 +324,7 @@ rules:
 // A loop over HTTP ends, too, and does not stop later events of the same source.
 func TestLoopOverHTTP(t *testing.T) {
 	var r *rig
-	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, request *http.Request) { r.engine.Handler().ServeHTTP(w, request) }))
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, request *http.Request) { r.serve(w, request) }))
 	defer server.Close()
 	r = newRig(t, Config{}, "rules: []")
 	r.apply(`rules: [{name: self, from: {event: {}}, to: {sink: "` + server.URL + `/rules/self"}}]`)

@@ -28,12 +28,13 @@ import (
 
 // flow is a rule that runs: it takes messages, queues what they lead to, and delivers it.
 type flow struct {
-	e     *Engine
-	log   *slog.Logger
-	queue *queue
-	rule  atomic.Pointer[Rule]
-	stats stats
-	once  once
+	e        *Engine
+	log      *slog.Logger
+	queue    *queue
+	rule     atomic.Pointer[Rule]
+	stats    stats
+	once     once
+	patience patience
 	// echoes has what rules have written to entries on the key of this one.
 	echoes *echoes
 
@@ -285,9 +286,7 @@ func (f *flow) accept(m *Message, answer func(error)) {
 // publishAtOnce publishes what an event leads to, whose sender waits for it. If that fails, the queue
 // has to take it.
 func (f *flow) publishAtOnce(a *Action) bool {
-	ctx, cancel := context.WithTimeout(context.Background(), f.rule.Load().timeout)
-	defer cancel()
-	if f.e.publish(ctx, a) != nil {
+	if f.e.publish(f.patience.context(f.rule.Load().timeout), a) != nil {
 		return false
 	}
 	f.stats.delivered.Add(1)
@@ -378,7 +377,7 @@ func (f *flow) bury(ev *record.Event, c *record.Bury) *record.Event {
 	if ev.Extensions == nil {
 		ev.Extensions = map[string]string{}
 	}
-	ev.Extensions["knativeerrordest"] = redacted(ev.GetKey())
+	ev.Extensions["knativeerrordest"] = eventing.Redact(ev.GetKey())
 	if ev.GetMethod() != toSink { // which has no attributes yet
 		ev.Type, ev.Target = "oaas.message", &record.Target{Source: "/oaas/rules/" + r.Name}
 	}

@@ -55,11 +55,7 @@ func refuse(w http.ResponseWriter, err error) {
 // retryAfter is the number of seconds after which a full queue may have room.
 const retryAfter = 5
 
-// Handler serves the routes.
-func (e *Engine) Handler() http.Handler {
-	m := http.NewServeMux()
-	m.HandleFunc("GET "+Path, e.List)
-	m.HandleFunc("POST "+Path+"/{name}", e.Take)
-	m.HandleFunc("DELETE "+Path+"/{name}", e.Drop)
-	return m
+// Routes returns the handlers by their patterns.
+func (e *Engine) Routes() map[string]http.HandlerFunc {
+	return map[string]http.HandlerFunc{"GET " + Path: e.List, "POST " + Path + "/{name}": e.Take, "DELETE " + Path + "/{name}": e.Drop}
 }

@@ -46,6 +46,15 @@ func newRig(t testing.TB, cfg Config, rules string) *rig {
 	return r
 }
 
+// serve answers a request with the routes of the engine.
+func (r *rig) serve(w http.ResponseWriter, request *http.Request) {
+	mux := http.NewServeMux()
+	for route, handle := range r.engine.Routes() {
+		mux.Handle(route, handle)
+	}
+	mux.ServeHTTP(w, request)
+}
+
 func (r *rig) cleanup(closing func(context.Context) error) {
 	r.t.Cleanup(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)

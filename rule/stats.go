@@ -2,13 +2,14 @@ package rule
 
 import (
 	"math"
-	"net/url"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/hpcclab/oaas-go/broker/eventing"
 )
 
 // reason is why a message led to nothing.
@@ -132,7 +133,7 @@ const (
 func (f *flow) status(queued state) Status {
 	r, s := f.rule.Load(), &f.stats
 	_, to := r.To.target()
-	to = redacted(to)
+	to = eventing.Redact(to)
 	v := Status{
 		Name: r.Name, From: r.From.String(), To: to, State: StateOK,
 		Received: s.taken.Load(), Matched: s.matched.Load(), Delivered: s.delivered.Load(), Retries: s.retries.Load(), DeadLetters: s.deadLetters.Load(),
@@ -156,14 +157,6 @@ func (f *flow) status(queued state) Status {
 	v.Rate = math.Round(s.level/window.Seconds()*10) / 10
 	v.LastError, v.LastErrorAt = s.last, s.lastAt
 	return v
-}
-
-// redacted returns a target without the password that the URL of a sink can have.
-func redacted(target string) string {
-	if u, err := url.Parse(target); err == nil && u.User != nil {
-		return u.Redacted()
-	}
-	return target
 }
 
 // String returns the key, or the event.

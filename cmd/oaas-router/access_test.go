@@ -82,7 +82,7 @@ func TestProtectedRules(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	p := startRouter(t, filepath.Join(dir, "rules.yaml"), filepath.Join(dir, "data"), "OAAS_ACCESS_FILE="+filepath.Join(dir, "access.json"))
+	p := startRouter(t, filepath.Join(dir, "rules.yaml"), filepath.Join(dir, "data"), "OAAS_ACCESS_FILE="+filepath.Join(dir, "access.json"), "OAAS_AUDIT_DIR="+filepath.Join(dir, "audit"))
 	for _, c := range []struct {
 		who, method, path string
 		status            int
@@ -107,6 +107,22 @@ func TestProtectedRules(t *testing.T) {
 		answer.Body.Close()
 		if answer.StatusCode != c.status {
 			t.Errorf("%s %s by %s: %d, want %d", c.method, c.path, c.who, answer.StatusCode, c.status)
+		}
+	}
+	for deadline := time.Now().Add(time.Minute); ; time.Sleep(10 * time.Millisecond) {
+		log := ""
+		files, err := filepath.Glob(filepath.Join(dir, "audit", "*"))
+		for _, name := range files {
+			text, _ := os.ReadFile(name)
+			log += string(text)
+		}
+		sent := `"caller":"caller","issuer":"oaas","action":"send","target":"rules/orders","method":"POST","allowed":true`
+		refused := `"caller":"viewer","issuer":"oaas","action":"send","target":"rules/orders","method":"POST","allowed":false`
+		if err == nil && strings.Contains(log, sent) && strings.Contains(log, refused) {
+			break
+		}
+		if time.Now().After(deadline) {
+			t.Fatalf("%v; the audit log has %s", err, log)
 		}
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"io"
 	"log/slog"
 	"net/http"
+	"strings"
 	"sync"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -35,6 +36,10 @@ type rules struct {
 	local     string // the endpoint of the router for the rules
 	registry  *prometheus.Registry
 	authority *auth.Authority // of those who use the routes
+	record    func(context.Context, auth.Event)
+	// spare is never used, and takes no memory. It counts as used, so Go collects garbage after 16 MiB more.
+	// With the few megabytes of a router, it would do so dozens of times a second under load.
+	spare []byte
 }
 
 func (c *rules) settings() settings.List {
@@ -77,6 +82,7 @@ func (c *rules) run(ctx context.Context, source *rule.Source, mux *http.ServeMux
 		return func(context.Context) error { return nil }, fmt.Errorf("connect the rules to the router: %w", err)
 	}
 	c.registry = prometheus.NewRegistry()
+	c.spare = make([]byte, 16<<20)
 	engine, err := rule.Open(rule.Config{
 		Session: session, Folder: c.Data, MaxQueue: c.Queue, Overrides: c.Overrides, Logger: logger, Registerer: c.registry,
 	})
@@ -94,30 +100,40 @@ func (c *rules) run(ctx context.Context, source *rule.Source, mux *http.ServeMux
 		return stop, err
 	}
 	follower.Go(func() { engine.Follow(following, source) })
-	mux.Handle(rule.Path, c.admit(engine.Handler()))
-	mux.Handle(rule.Path+"/", c.admit(engine.Handler()))
+	for route, handle := range engine.Routes() {
+		mux.Handle(route, c.admit(handle))
+	}
 	logger.Info("rules run", "file", c.File)
 	return stop, nil
 }
 
-// admit refuses callers who may not read the state of a protected platform, or send events to it.
+// admit refuses callers who may not read the state of a protected platform, or send events to it. It
+// records them, and those who change something.
 func (c *rules) admit(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		role := auth.Viewer
+		role, e := auth.Viewer, auth.Event{Action: auth.ActionRead, Target: strings.TrimPrefix(r.URL.Path, "/"), Method: r.Method, Allowed: true}
 		switch r.Method {
 		case http.MethodPost:
-			role = auth.Invoker
+			role, e.Action = auth.Invoker, auth.ActionSend
 		case http.MethodDelete:
-			role = auth.Developer
+			role, e.Action = auth.Developer, auth.ActionDeploy
 		}
+		ctx := auth.Through(r.Context(), "http")
 		if role == auth.Invoker && c.authority.OpenEvents() {
+			c.record(ctx, e)
 			next.ServeHTTP(w, r)
 			return
 		}
-		caller, err := c.authority.Authenticate(r.Context(), auth.OfRequest(r))
+		caller, err := c.authority.Authenticate(ctx, auth.OfRequest(r))
+		if err == nil {
+			ctx = auth.With(ctx, caller)
+		}
 		switch {
 		case err != nil:
 		case caller.Role("") >= role:
+			if role != auth.Viewer {
+				c.record(ctx, e)
+			}
 			next.ServeHTTP(w, r)
 			return
 		case !caller.Known():
@@ -125,6 +141,8 @@ func (c *rules) admit(next http.Handler) http.Handler {
 		default:
 			err = fault.New(fault.Forbidden, "this needs the role %s for all packages, which %s does not have", role, caller)
 		}
+		e.Allowed, e.Reason = false, err.Error()
+		c.record(ctx, e)
 		f := fault.From(err)
 		w.Header().Set("Content-Type", "application/json")
 		w.Header().Set("Oaas-Error", string(f.Code))

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/hpcclab/oaas-go/auth"
+	"github.com/hpcclab/oaas-go/auth/audit"
 	"github.com/hpcclab/oaas-go/broker/zenoh/router"
 	"github.com/hpcclab/oaas-go/broker/zenohenv"
 	"github.com/hpcclab/oaas-go/internal/process"
@@ -40,6 +41,9 @@ type config struct {
 	Rules   rules  `json:"rules,omitzero"`
 	// Access tells who may connect to the router of a protected platform.
 	Access auth.Source `json:"access,omitzero"`
+	// Audit is the log of refused sessions and of those who use the rules. The Package Manager gets
+	// it, too.
+	Audit audit.Config `json:"-"`
 
 	telemetry telemetry.Config
 }
@@ -53,7 +57,7 @@ func (c *config) Settings() settings.List {
 		settings.New(&c.Metrics, "--metrics OAAS_ROUTER_METRICS",
 			"address for `/metrics`, `/livez`, `/readyz` and `/rules`, such as `127.0.0.1:9464`; without it, "+
 				"they are not served"),
-	}, c.Rules.settings(), c.Access.Settings(), c.telemetry.Logs())
+	}, c.Rules.settings(), c.Access.Settings(), c.Audit.Settings(), c.telemetry.Logs())
 }
 
 // Validate implements process.Config.
@@ -63,6 +67,7 @@ func (c *config) Validate() error { return errors.Join(c.Zenoh.Validate(), c.Acc
 func run(ctx context.Context, env *process.Environment) error {
 	c := &config{
 		Zenoh: zenohenv.New("router", "[::]:17447"), Slow: "block", Rules: rules{Data: ".oaas-rules", Queue: rule.DefaultMaxQueue}, telemetry: telemetry.New("oaas-router"),
+		Audit: audit.Defaults(),
 	}
 	if err := env.Configure("oaas-router", about, c); err != nil {
 		return err
@@ -87,7 +92,18 @@ func run(ctx context.Context, env *process.Environment) error {
 	if authority != nil || c.Access.Key != "" {
 		config.Users = zenohenv.Users(authority, c.Access.Key)
 	}
-	c.Rules.authority = authority
+	log, err := audit.Start(c.Audit, c.Access, logger)
+	if err != nil {
+		return err
+	}
+	defer log.Stop()
+	record := func(ctx context.Context, e auth.Event) {
+		if !authority.Open() {
+			log.Record(ctx, e)
+		}
+	}
+	config.Refused = zenohenv.Refused(record)
+	c.Rules.authority, c.Rules.record = authority, record
 	return open(ctx, config, c, logger)
 }
 
