@@ -16,7 +16,7 @@ import (
 // as pm, until ctx is done. ready is called with the address.
 func forwardPort(ctx context.Context, k *kube.Client, namespace, server string, ready func(address string) error) error {
 	dial := func(ctx context.Context) (io.ReadWriteCloser, error) {
-		pods, err := k.List(ctx, podKind, namespace, "app.kubernetes.io/name=oaas-"+server)
+		pods, err := k.List(ctx, kube.PodKind, namespace, "app.kubernetes.io/name=oaas-"+server)
 		if err != nil {
 			return nil, err
 		}

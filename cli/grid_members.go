@@ -12,7 +12,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/hpcclab/oaas-go/cli/client"
-	"github.com/hpcclab/oaas-go/install"
 	"github.com/hpcclab/oaas-go/internal/kube"
 	"github.com/hpcclab/oaas-go/manifests"
 	"github.com/hpcclab/oaas-go/odgm/engine/replica"
@@ -105,11 +104,11 @@ func (a *app) clusterGrids(ctx context.Context, f *clusterFlags) (context.Contex
 }
 
 func gridsOf(ctx context.Context, k *kube.Client, namespace string) (grids []memberGrid, err error) {
-	pods, err := k.List(ctx, podKind, namespace, install.OwnerLabel)
+	pods, err := k.List(ctx, kube.PodKind, namespace, kube.OwnerLabel)
 	if err != nil {
 		return nil, err
 	}
-	owners, err := k.List(ctx, install.RuntimeKind, namespace, "")
+	owners, err := k.List(ctx, kube.RuntimeKind, namespace, "")
 	if err != nil {
 		return nil, err
 	}
@@ -118,7 +117,7 @@ func gridsOf(ctx context.Context, k *kube.Client, namespace string) (grids []mem
 	for _, owner := range owners {
 		g := memberGrid{class: kube.At[string](owner, "spec", "package_class_key")}
 		for _, pod := range pods {
-			if port := portOf(pod, gridContainer); port > 0 && pod.Label(install.OwnerLabel) == owner.Name() {
+			if port := portOf(pod, gridContainer); port > 0 && pod.Label(kube.OwnerLabel) == owner.Name() {
 				g.pods = append(g.pods, pod.Name())
 				process := client.Over(k.Pod(namespace, pod.Name(), port))
 				process.Secret = secret

@@ -213,6 +213,9 @@ func (f *installFlags) complete(ctx context.Context, cmd *cobra.Command, i *inst
 	if !f.upgrades && !cmd.Flags().Changed("protected") {
 		f.options.Protected = now == nil && f.options.Overlay != "edge" || now != nil && now.Options.Protected
 	}
+	if f.options.EtcdTLS, err = i.EtcdTLS(ctx, f.options); err != nil {
+		return err
+	}
 	switch {
 	case f.monitors == "on" || f.monitors == "off":
 		f.options.Monitoring = f.monitors == "on"

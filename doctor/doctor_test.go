@@ -248,7 +248,7 @@ spec: {securityContext: {runAsNonRoot: true, runAsUser: 1, seccompProfile: {type
 		`"Replicated","status":"False"`: "classes warning: 1 of 1 are not available, or differ from their deployment: shop-cart: no image",
 		`"Degraded","status":"False"`:   "classes ok: 1 deployed",
 	} {
-		s.Status(t, kube.Ref{GroupVersionKind: install.RuntimeKind, Namespace: "oaas", Name: "shop-cart"}, `{"conditions":[{"type":`+condition+`,"reason":"R","message":"no image","lastTransitionTime":"2026-01-01T00:00:00Z"}]}`)
+		s.Status(t, kube.Ref{GroupVersionKind: kube.RuntimeKind, Namespace: "oaas", Name: "shop-cart"}, `{"conditions":[{"type":`+condition+`,"reason":"R","message":"no image","lastTransitionTime":"2026-01-01T00:00:00Z"}]}`)
 		expect(t, condition, look(t, d()), want)
 	}
 	lookAtMissing(t, s, i, o)
@@ -257,6 +257,21 @@ spec: {securityContext: {runAsNonRoot: true, runAsUser: 1, seccompProfile: {type
 	lookAtNodes(t, s, p)
 	lookAtToken(t, s, i, o)
 	lookAtKeys(t, s, i, o)
+	lookAtEtcd(t, s, i, o)
+}
+
+// lookAtEtcd checks the etcd of an earlier release and of this one.
+func lookAtEtcd(t *testing.T, s *kubetest.Server, i *install.Installer, o manifests.Options) {
+	if got := look(t, &Doctor{Kube: s.Client}); strings.Contains(got, "\netcd ") {
+		t.Errorf("there is no etcd:\n%s", got)
+	}
+	for namespace, want := range map[string]string{"before": "etcd warning: it speaks plain text", "now": "etcd ok: it speaks only TLS"} {
+		o.Overlay, o.Namespace, o.EtcdTLS = "ha", namespace, namespace == "now"
+		if err := i.Install(t.Context(), o); err != nil {
+			t.Fatal(err)
+		}
+		expect(t, namespace, look(t, &Doctor{Kube: s.Client, Namespace: namespace}), want)
+	}
 }
 
 // lookAtKeys checks a platform that was open, whose parts get their keys with an upgrade.
@@ -312,7 +327,7 @@ spec:
 	expect(t, "a long timeout", look(t, d()), "web pages ok", "timeouts warning: Knative allows 10m0s, which is too short for shop.report/slow (2h0m0s) → before the next upgrade")
 	s.Create(t, "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: config-defaults, namespace: knative-serving}\ndata: {max-revision-timeout-seconds: \"7200\"}\n")
 	expect(t, "a longer limit", look(t, d()), "timeouts ok: no method has more than the 2h0m0s")
-	if err := s.Client.Delete(t.Context(), kube.Ref{GroupVersionKind: install.RuntimeKind, Namespace: "oaas", Name: "shop-report"}); err != nil {
+	if err := s.Client.Delete(t.Context(), kube.Ref{GroupVersionKind: kube.RuntimeKind, Namespace: "oaas", Name: "shop-report"}); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -381,13 +396,14 @@ func lookAtEntrances(t *testing.T, s *kubetest.Server, i *install.Installer, o m
 	}{
 		{func() {}, []string{"broker warning: there is no Broker default in namespace oaas", "kind: Broker, metadata: {name: default}",
 			"ingress failed: Knative uses gateway-api.ingress.networking.knative.dev; external-gateways of ConfigMap config-gateway: there is no Gateway way in namespace oaas",
-			"entrance failed: no IngressClass is the default; there are none"}},
+			"entrance failed: no IngressClass is the default; there are none", "calls skipped: Knative does not encrypt"}},
 		{func() {
+			patch(configMapKind, "knative-serving", "config-network", `{"data":{"system-internal-tls":"Enabled"}}`)
 			s.Create(t, "apiVersion: eventing.knative.dev/v1\nkind: Broker\nmetadata: {name: default, namespace: oaas}\n")
 			s.Create(t, "apiVersion: gateway.networking.k8s.io/v1\nkind: Gateway\nmetadata: {name: way, namespace: oaas}\n")
 			s.Create(t, "apiVersion: networking.k8s.io/v1\nkind: IngressClass\nmetadata: {name: contour}\nspec: {controller: example.com/c}\n")
 			o.IngressClass = "nginx"
-		}, []string{"broker failed: Broker default is not ready: no controller has accepted it", "Gateway way in namespace oaas is not programmed", "entrance failed: there is no IngressClass nginx; there are contour"}},
+		}, []string{"broker failed: Broker default is not ready: no controller has accepted it", "Gateway way in namespace oaas is not programmed", "entrance failed: there is no IngressClass nginx; there are contour", "calls ok"}},
 		{func() {
 			patch(brokerKind, "oaas", "default", `{"status":{"conditions":[{"type":"Ready","status":"True"}]}}`)
 			patch(gatewayKind, "oaas", "way", `{"status":{"conditions":[{"type":"Programmed","status":"True"}]}}`)

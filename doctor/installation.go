@@ -14,7 +14,7 @@ import (
 // installation checks what is installed in the namespace. serving reports whether Knative Serving
 // runs functions.
 func (d *Doctor) installation(ctx context.Context, serving bool) {
-	has, err := d.Kube.Has(ctx, install.RuntimeKind)
+	has, err := d.Kube.Has(ctx, kube.RuntimeKind)
 	if err != nil {
 		d.failed("crd", err, "")
 		return
@@ -39,12 +39,14 @@ func (d *Doctor) installation(ctx context.Context, serving bool) {
 	d.installed(inventory)
 	d.access(&inventory.Options)
 	d.encryption(ctx, &inventory.Options)
+	d.etcd(ctx)
 	d.deployers(ctx, &inventory.Options)
 	d.origins(&inventory.Options)
 	d.parts(ctx, inventory.Objects)
 	d.broker(ctx, cmp.Or(inventory.Options.Broker, "default"))
 	d.entrance(ctx, &inventory.Options)
 	if serving {
+		d.calls(ctx)
 		d.metrics(ctx, &inventory.Options)
 	}
 	if has {
@@ -78,6 +80,7 @@ func (d *Doctor) notInventoried(ctx context.Context) {
 		return
 	}
 	d.say("installation", OK, "in namespace "+d.Namespace+", not by oaas install", "")
+	d.etcd(ctx)
 	d.parts(ctx, parts)
 	d.broker(ctx, "default")
 	d.pulls(ctx)
@@ -139,7 +142,7 @@ const most = 3
 
 // classes checks the class runtimes.
 func (d *Doctor) classes(ctx context.Context) {
-	all, err := d.Kube.List(ctx, install.RuntimeKind, d.Namespace, "")
+	all, err := d.Kube.List(ctx, kube.RuntimeKind, d.Namespace, "")
 	if err != nil {
 		d.failed("classes", err, "")
 		return
@@ -171,7 +174,7 @@ func (d *Doctor) pulls(ctx context.Context) {
 		return
 	}
 	for _, pod := range pods {
-		why := install.PodReason(pod)
+		why := kube.PodReason(pod)
 		if strings.Contains(why, "ImagePull") || strings.Contains(why, "ErrImage") || strings.Contains(why, "InvalidImageName") {
 			d.say("images", Failed, "pod/"+pod.Name()+" "+why,
 				"nodes must be able to resolve the registry in the image name: see --registry-host and --image-prefix, and docs/install.md, Images")

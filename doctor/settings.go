@@ -42,6 +42,35 @@ func (d *Doctor) encryption(ctx context.Context, o *manifests.Options) {
 	}
 }
 
+// calls says whether Knative encrypts the calls of functions.
+func (d *Doctor) calls(ctx context.Context) {
+	encrypts, err := d.setting(ctx, "config-network", "system-internal-tls")
+	switch {
+	case err != nil:
+		d.failed("calls", err, "")
+	case strings.EqualFold(encrypts, "enabled"):
+		d.say("calls", OK, "Knative encrypts the calls of functions", "")
+	default:
+		d.say("calls", Skipped, "Knative does not encrypt the calls of functions", "with cert-manager it can: set system-internal-tls to Enabled in ConfigMap "+
+			"config-network of "+knativeSystem+", and restart its activator")
+	}
+}
+
+// etcd says whether the etcd that is installed speaks TLS.
+func (d *Doctor) etcd(ctx context.Context) {
+	set, err := d.Kube.Find(ctx, install.EtcdRef(d.Namespace))
+	switch {
+	case err != nil:
+		d.failed("etcd", err, "")
+	case set == nil:
+	case set.Label(manifests.TLSLabel) != "":
+		d.say("etcd", OK, "it speaks only TLS, with the Package Manager and among its members", "")
+	default:
+		d.say("etcd", Warning, "it speaks plain text with the Package Manager and among its members, as in earlier releases",
+			"an upgrade does not change that; docs/install.md, Upgrade, has the commands that do")
+	}
+}
+
 // deployers says who can deploy to the environment on a protected platform.
 func (d *Doctor) deployers(ctx context.Context, o *manifests.Options) {
 	if !o.Protected {
@@ -99,7 +128,7 @@ func (d *Doctor) timeouts(ctx context.Context) {
 			longest = time.Duration(n) * time.Second
 		}
 	}
-	classes, err := d.Kube.List(ctx, install.RuntimeKind, d.Namespace, "")
+	classes, err := d.Kube.List(ctx, kube.RuntimeKind, d.Namespace, "")
 	if err != nil {
 		d.failed("timeouts", err, "")
 		return

@@ -106,7 +106,7 @@ func trial(namespace string, images []string) kube.Object {
 func pulled(pod kube.Object, reasons map[string]string) (string, error) {
 	statuses := kube.List(pod, "status", "containerStatuses")
 	if len(statuses) == 0 {
-		return kube.RefOf(pod).String() + " " + PodReason(pod), nil
+		return kube.RefOf(pod).String() + " " + kube.PodReason(pod), nil
 	}
 	waiting := ""
 	for _, status := range statuses {
@@ -155,12 +155,12 @@ func (i *Installer) WaitClasses(ctx context.Context, o manifests.Options, limit 
 // classes returns why data grids are not ready with the image of the installation, and whether any
 // has become ready since the last call.
 func (i *Installer) classes(ctx context.Context, o manifests.Options, ready map[string]bool) (why []string, fresh bool, err error) {
-	grids, err := i.Kube.List(ctx, kube.GroupVersionKind{Group: "apps", Version: "v1", Kind: "StatefulSet"}, o.Namespace, OwnerLabel)
+	grids, err := i.Kube.List(ctx, kube.GroupVersionKind{Group: "apps", Version: "v1", Kind: "StatefulSet"}, o.Namespace, kube.OwnerLabel)
 	if err != nil || len(grids) == 0 {
 		return nil, false, err
 	}
 	for _, grid := range grids {
-		class := grid.Label(OwnerLabel)
+		class := grid.Label(kube.OwnerLabel)
 		if ready[class] {
 			continue
 		}
@@ -184,7 +184,7 @@ func (i *Installer) gridReason(ctx context.Context, o manifests.Options, grid ku
 	if len(containers) > 0 && kube.At[string](containers[0], "image") == gridImage(o) {
 		return i.Status(ctx, kube.RefOf(grid))
 	}
-	owner, err := i.Kube.Find(ctx, kube.Ref{GroupVersionKind: RuntimeKind, Namespace: o.Namespace, Name: grid.Label(OwnerLabel)})
+	owner, err := i.Kube.Find(ctx, kube.Ref{GroupVersionKind: kube.RuntimeKind, Namespace: o.Namespace, Name: grid.Label(kube.OwnerLabel)})
 	if err != nil || owner == nil || owner.Ends() {
 		return "", err
 	}

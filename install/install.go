@@ -129,7 +129,9 @@ func (i *Installer) applyInstallation(ctx context.Context, o manifests.Options, 
 		}
 	}
 	next.Objects = append(next.Objects, secretRef(o.Namespace, manifests.ChainSecret))
-	for name, wanted := range map[string]bool{manifests.TokenSecret: o.ProtectPM, manifests.AccessSecret: o.Protected && o.Overlay != "edge"} {
+	for name, wanted := range map[string]bool{
+		manifests.TokenSecret: o.ProtectPM, manifests.AccessSecret: o.Protected && o.Overlay != "edge", manifests.EtcdSecret: o.EtcdTLS,
+	} {
 		ref := secretRef(o.Namespace, name)
 		if wanted || now != nil && slices.Contains(now.Objects, ref) { // clients have what is in it
 			next.Objects = append(next.Objects, ref)
@@ -242,7 +244,7 @@ func (i *Installer) established(ctx context.Context, r kube.Ref) error {
 		if c := crd.Condition("Established"); c.Status != "True" {
 			return fmt.Sprintf("%s is not established: %s", r, c.Message), nil
 		}
-		served, err := i.Kube.Has(ctx, RuntimeKind)
+		served, err := i.Kube.Has(ctx, kube.RuntimeKind)
 		if err == nil && !served {
 			return r.String() + " is established, but not served yet", nil
 		}
@@ -255,12 +257,15 @@ func secretRef(namespace, name string) kube.Ref {
 }
 
 // secrets creates the key of the data grids and, if the options require them, the token of the
-// Package Manager and the credentials of a protected platform. The parts of a new one speak only TLS
-// with each other.
+// Package Manager, the certificates of etcd and the credentials of a protected platform. The parts of
+// a new one speak only TLS with each other.
 func (i *Installer) secrets(ctx context.Context, o manifests.Options, isNew bool) error {
 	err := i.secret(ctx, secretRef(o.Namespace, manifests.ChainSecret), nil, manifests.ChainSecretKey)
 	if err == nil && o.ProtectPM {
 		err = i.secret(ctx, secretRef(o.Namespace, manifests.TokenSecret), nil, manifests.TokenSecretKey)
+	}
+	if err == nil && o.EtcdTLS {
+		err = i.secret(ctx, secretRef(o.Namespace, manifests.EtcdSecret), parts.Issue(manifests.EtcdNames()...))
 	}
 	if err == nil && o.Protected && o.Overlay == "edge" {
 		if _, err = i.Kube.Get(ctx, secretRef(o.Namespace, manifests.AccessSecret)); kube.Missing(err) {
@@ -358,6 +363,26 @@ func (i *Installer) Encryption(ctx context.Context, o manifests.Options) (Encryp
 		return Required, nil
 	}
 	return Preferred, nil
+}
+
+// EtcdTLS returns whether the etcd of an installation speaks TLS ([manifests.Options.EtcdTLS]). A new
+// one does. The members of an existing one know each other by their addresses, so that it stays as its
+// volumes say, also if they are left from an installation that was removed.
+func (i *Installer) EtcdTLS(ctx context.Context, o manifests.Options) (bool, error) {
+	if o.Overlay != "ha" || o.Etcd != "" {
+		return false, nil
+	}
+	for _, r := range []kube.Ref{EtcdRef(o.Namespace), {GroupVersionKind: claimKind, Namespace: o.Namespace, Name: "data-oaas-etcd-0"}} {
+		if live, err := i.Kube.Find(ctx, r); err != nil || live != nil {
+			return live.Label(manifests.TLSLabel) != "", err
+		}
+	}
+	return true, nil
+}
+
+// EtcdRef returns the StatefulSet of the etcd of an installation.
+func EtcdRef(namespace string) kube.Ref {
+	return kube.Ref{GroupVersionKind: kube.GroupVersionKind{Group: "apps", Version: "v1", Kind: "StatefulSet"}, Namespace: namespace, Name: "oaas-etcd"}
 }
 
 // Harden makes the parts of a protected platform refuse what only those of earlier releases need,

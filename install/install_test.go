@@ -118,9 +118,9 @@ func (l *lab) endNamespace(name string) error {
 // The names that are written here once more, as package classruntime is large, are those that it
 // has.
 func TestNamesOfClassRuntimes(t *testing.T) {
-	if schema.GroupVersionKind(RuntimeKind) != classruntime.GroupVersion.WithKind("ClassRuntime") || OwnerLabel != classruntime.OwnerKey ||
-		FunctionLabel != classruntime.FunctionKey {
-		t.Errorf("%v, %s, %s", RuntimeKind, OwnerLabel, FunctionLabel)
+	if schema.GroupVersionKind(kube.RuntimeKind) != classruntime.GroupVersion.WithKind("ClassRuntime") || kube.OwnerLabel != classruntime.OwnerKey ||
+		kube.FunctionLabel != classruntime.FunctionKey {
+		t.Errorf("%v, %s, %s", kube.RuntimeKind, kube.OwnerLabel, kube.FunctionLabel)
 	}
 }
 
@@ -150,7 +150,7 @@ func (l *lab) key(namespace string) string {
 
 func (l *lab) runtime(namespace, name string) {
 	l.Helper()
-	o := kube.Ref{GroupVersionKind: RuntimeKind, Namespace: namespace, Name: name}.New(kube.Object{"spec": map[string]any{"package_class_key": "shop.cart"}})
+	o := kube.Ref{GroupVersionKind: kube.RuntimeKind, Namespace: namespace, Name: name}.New(kube.Object{"spec": map[string]any{"package_class_key": "shop.cart"}})
 	kube.At[map[string]any](o, "metadata")["finalizers"] = []any{classruntime.Finalizer}
 	_, err := l.Kube.Create(l.ctx, o, "test")
 	l.must(err)
@@ -499,6 +499,69 @@ func TestHarden(t *testing.T) {
 	now = entries(first)
 	if _, err := tls.X509KeyPair([]byte(now[manifests.ManagerCertificate]), []byte(now[manifests.ManagerKey])); err != nil {
 		t.Error(err)
+	}
+}
+
+// TestEtcdTLS checks that the etcd of a new installation speaks TLS, with certificates that stay, and
+// that one of an earlier release goes on as it is, also with volumes that an installation has left.
+func TestEtcdTLS(t *testing.T) {
+	l := start(t)
+	decided := func(o manifests.Options) manifests.Options {
+		t.Helper()
+		var err error
+		o.EtcdTLS, err = l.EtcdTLS(l.ctx, o)
+		l.must(err)
+		return o
+	}
+	before := options("ha", "before")
+	l.must(l.Install(l.ctx, before))
+	l.forget()
+	l.must(l.Upgrade(l.ctx, decided(before)))
+	if did := l.told("created", "changed", "deleted"); did != nil || l.has(secretRef("before", manifests.EtcdSecret)) {
+		t.Errorf("the upgrade of an installation in plain text changes %v", did)
+	}
+	other := before
+	other.EtcdTLS = true
+	if err := l.Upgrade(l.ctx, other); err == nil || !strings.Contains(err.Error(), "nothing was changed") {
+		t.Errorf("members that know each other by other addresses: %v", err)
+	}
+
+	external, small := options("ha", "new"), decided(options("small", "new"))
+	external.Etcd = "http://10.0.0.1:2379"
+	if external = decided(external); external.EtcdTLS || small.EtcdTLS {
+		t.Error("there is no etcd to encrypt")
+	}
+	first := decided(options("ha", "new"))
+	if !first.EtcdTLS {
+		t.Fatal("a new installation has plain text")
+	}
+	l.must(l.Install(l.ctx, first))
+	secret := secretRef("new", manifests.EtcdSecret)
+	was, err := l.Kube.Get(l.ctx, secret)
+	l.must(err)
+	l.must(l.Upgrade(l.ctx, decided(options("ha", "new"))))
+	is, err := l.Kube.Get(l.ctx, secret)
+	l.must(err)
+	if !maps.Equal(entriesOf(was), entriesOf(is)) || len(entriesOf(is)) != 5 {
+		t.Errorf("the upgrade changes the certificates")
+	}
+
+	// Volumes stay, with the labels that the StatefulSet has for them.
+	for _, o := range []manifests.Options{first, before} {
+		set, err := l.Kube.Get(l.ctx, EtcdRef(o.Namespace))
+		l.must(err)
+		template := kube.List(set, "spec", "volumeClaimTemplates")[0]
+		claim := kube.Ref{GroupVersionKind: claimKind, Namespace: o.Namespace, Name: "data-oaas-etcd-0"}.New(kube.Object{"spec": template["spec"]})
+		kube.At[map[string]any](claim, "metadata")["labels"] = kube.At[any](template, "metadata", "labels")
+		_, err = l.Kube.Create(l.ctx, claim, "test")
+		l.must(err)
+		l.must(l.Uninstall(l.ctx, o.Namespace, Removal{}))
+		if l.has(secretRef(o.Namespace, manifests.EtcdSecret)) || l.has(EtcdRef(o.Namespace)) {
+			t.Errorf("namespace %s: etcd is left", o.Namespace)
+		}
+		if again := decided(options("ha", o.Namespace)); again.EtcdTLS != o.EtcdTLS {
+			t.Errorf("namespace %s: with the volumes that are left, TLS: %v", o.Namespace, again.EtcdTLS)
+		}
 	}
 }
 

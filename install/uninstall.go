@@ -11,15 +11,6 @@ import (
 	"github.com/hpcclab/oaas-go/manifests"
 )
 
-// Names of package api/classruntime, which knows Kubernetes's types and is therefore large.
-const (
-	OwnerLabel    = "oaas.io/owner"
-	FunctionLabel = "oaas.io/function"
-)
-
-// RuntimeKind is the kind of the resources that classes run by.
-var RuntimeKind = kube.GroupVersionKind{Group: "oaas.io", Version: "v1alpha1", Kind: "ClassRuntime"}
-
 var (
 	claimKind     = kube.GroupVersionKind{Version: "v1", Kind: "PersistentVolumeClaim"}
 	namespaceKind = kube.GroupVersionKind{Version: "v1", Kind: "Namespace"}
@@ -110,7 +101,7 @@ func (i *Installer) elsewhere(ctx context.Context, namespace string, how Removal
 	if !how.CRDs {
 		return nil
 	}
-	for _, kind := range []string{RuntimeKind.Kind, "ZenohSource", "ZenohSink"} {
+	for _, kind := range []string{kube.RuntimeKind.Kind, "ZenohSource", "ZenohSink"} {
 		all, err := i.resources(ctx, kind, "")
 		if err != nil {
 			return err
@@ -126,12 +117,12 @@ func (i *Installer) elsewhere(ctx context.Context, namespace string, how Removal
 
 // runtimes returns the class runtimes in a namespace.
 func (i *Installer) runtimes(ctx context.Context, namespace string) ([]kube.Object, error) {
-	return i.resources(ctx, RuntimeKind.Kind, namespace)
+	return i.resources(ctx, kube.RuntimeKind.Kind, namespace)
 }
 
 // resources returns the resources of a kind of the platform in a namespace.
 func (i *Installer) resources(ctx context.Context, kind, namespace string) ([]kube.Object, error) {
-	all, err := i.Kube.List(ctx, kube.GroupVersionKind{Group: RuntimeKind.Group, Version: RuntimeKind.Version, Kind: kind}, namespace, "")
+	all, err := i.Kube.List(ctx, kube.GroupVersionKind{Group: kube.RuntimeKind.Group, Version: kube.RuntimeKind.Version, Kind: kind}, namespace, "")
 	if kube.Missing(err) {
 		return nil, nil
 	}
@@ -247,7 +238,7 @@ func (i *Installer) purge(ctx context.Context, namespace string) error {
 	if err != nil {
 		return err
 	}
-	ofClasses, err := i.Kube.List(ctx, claimKind, namespace, OwnerLabel)
+	ofClasses, err := i.Kube.List(ctx, claimKind, namespace, kube.OwnerLabel)
 	if err != nil {
 		return err
 	}

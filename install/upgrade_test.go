@@ -99,7 +99,7 @@ func TestUpgradeWaitsForClasses(t *testing.T) {
 	if notReady, ok := errors.AsType[*NotReady](err); !ok || !errors.Is(err, late) || notReady.Error() != "class log: its data grid runs the version before" {
 		t.Errorf("a class that stays behind: %v", err)
 	}
-	l.server.Status(t, kube.Ref{GroupVersionKind: RuntimeKind, Namespace: "lab", Name: "log"},
+	l.server.Status(t, kube.Ref{GroupVersionKind: kube.RuntimeKind, Namespace: "lab", Name: "log"},
 		`{"conditions":[{"type":"Degraded","status":"True","reason":"Invalid","message":"no such template","lastTransitionTime":"2026-01-01T00:00:00Z"}]}`)
 	if err := l.WaitClasses(l.ctx, o, 300*time.Millisecond, late); err == nil || !strings.Contains(err.Error(), "no such template") {
 		t.Errorf("a class that was refused: %v", err)

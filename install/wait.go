@@ -130,7 +130,7 @@ func (i *Installer) reason(ctx context.Context, o kube.Object) (string, error) {
 	}
 	var all []string
 	for _, pod := range pods {
-		if why := PodReason(pod); why != "" {
+		if why := kube.PodReason(pod); why != "" {
 			all = append(all, "pod/"+pod.Name()+" "+why)
 		}
 	}
@@ -161,54 +161,4 @@ func (i *Installer) warning(ctx context.Context, o kube.Object) (string, error) 
 		}
 	}
 	return text, nil
-}
-
-// PodReason returns why a pod is not ready, or "" if it is.
-func PodReason(pod kube.Object) string {
-	if pod.Condition("Ready").Status == "True" {
-		return ""
-	}
-	if pod.Ends() {
-		return "is stopping"
-	}
-	if c := pod.Condition("PodScheduled"); c.Status == "False" {
-		return "has no node: " + c.Message
-	}
-	for _, list := range []string{"initContainerStatuses", "containerStatuses"} {
-		for _, status := range kube.List(pod, "status", list) {
-			if why := containerReason(status); why != "" {
-				return why
-			}
-		}
-	}
-	if reason := kube.At[string](pod, "status", "reason"); reason != "" {
-		return reason + ": " + kube.At[string](pod, "status", "message")
-	}
-	if kube.At[string](pod, "spec", "nodeName") == "" {
-		return "has no node yet"
-	}
-	return "is starting"
-}
-
-// containerReason returns why a container does not run. It returns "" if the container runs or the
-// reason is unknown.
-func containerReason(status kube.Object) string {
-	text := func(path ...string) string { return kube.At[string](status, path...) }
-	last := ""
-	if ended := kube.At[map[string]any](status, "lastState", "terminated"); ended != nil {
-		last = fmt.Sprintf("; it exited with code %v (%s), %v times", ended["exitCode"], text("lastState", "terminated", "reason"), status["restartCount"])
-	}
-	if reason := text("state", "waiting", "reason"); reason != "" {
-		if message := text("state", "waiting", "message"); message != "" {
-			reason += ": " + message
-		}
-		return "waits: " + reason + last
-	}
-	if code := kube.At[float64](status, "state", "terminated", "exitCode"); code != 0 {
-		return fmt.Sprintf("exited with code %v: %s", code, text("state", "terminated", "reason"))
-	}
-	if status["ready"] != true && text("state", "running", "startedAt") != "" {
-		return "runs, but its probe does not succeed yet" + last
-	}
-	return ""
 }

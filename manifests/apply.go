@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/hpcclab/oaas-go/auth/parts"
 	"github.com/hpcclab/oaas-go/internal/kube"
 )
 
@@ -159,6 +160,9 @@ func (o *Options) applyToManager(p platform) {
 	if o.ProtectPM {
 		merge(p.container("pm"), "env", fromSecret("OAAS_PM_TOKEN", TokenSecret, TokenSecretKey))
 	}
+	if o.EtcdTLS {
+		p.encryptEtcd()
+	}
 	claim := spec(p["PersistentVolumeClaim/oaas-pm"])
 	if o.StorageSize != "" {
 		kube.At[map[string]any](claim, "resources", "requests")["storage"] = o.StorageSize
@@ -172,6 +176,51 @@ func (o *Options) applyToManager(p platform) {
 			spec(own)["storageClassName"] = o.StorageClass
 		}
 	}
+}
+
+// etcdDir is the folder with the certificates of etcd.
+const etcdDir = "/etc/oaas/etcd"
+
+// encryptEtcd has etcd accept only those with a certificate of its authority, as clients and as
+// members. What probes and monitoring read stays in plain text, at a port of its own.
+func (p platform) encryptEtcd() {
+	set, client := p["StatefulSet/oaas-etcd"], etcdDir+"/"+parts.ClientEntry
+	clientKey, authority := etcdDir+"/"+parts.ClientKeyEntry, etcdDir+"/"+parts.AuthorityEntry
+	template := kube.At[map[string]any](set, "spec", "template", "spec")
+	member := kube.List(template, "containers")[0]
+	var args []any
+	for _, arg := range kube.At[[]any](member, "args") {
+		if text := fmt.Sprint(arg); !strings.HasPrefix(text, "--listen-metrics-urls=") {
+			arg = strings.ReplaceAll(text, "http://", "https://")
+		}
+		args = append(args, arg)
+	}
+	for _, to := range []string{"--", "--peer-"} { // for clients, for members
+		args = append(args, to+"cert-file="+etcdDir+"/"+parts.ServerEntry, to+"key-file="+etcdDir+"/"+parts.ServerKeyEntry,
+			to+"trusted-ca-file="+authority, to+"client-cert-auth", to+"client-cert-file="+client, to+"client-key-file="+clientKey)
+	}
+	member["args"] = append(args, "--tls-min-version=TLS1.3")
+	for _, v := range [][2]string{{"ENDPOINTS", "https://localhost:2379"}, {"CACERT", authority}, {"CERT", client}, {"KEY", clientKey}} {
+		merge(member, "env", map[string]any{"name": "ETCDCTL_" + v[0], "value": v[1]}) // for those who use etcdctl there
+	}
+	secret := map[string]any{"secretName": EtcdSecret}
+	mount := map[string]any{"name": "etcd-tls", "mountPath": etcdDir, "readOnly": true}
+	merge(member, "volumeMounts", mount)
+	merge(template, "volumes", map[string]any{"name": "etcd-tls", "secret": secret})
+	for _, o := range append(kube.List(set, "spec", "volumeClaimTemplates"), set) {
+		kube.At[map[string]any](o, "metadata", "labels")[TLSLabel] = "true"
+	}
+
+	p.env("pm", map[string]string{
+		"ETCD_ENDPOINTS": "https://oaas-etcd:2379", "ETCD_TLS_CA_CERT": authority, "ETCD_TLS_CLIENT_CERT": client, "ETCD_TLS_CLIENT_KEY": clientKey,
+	})
+	merge(p.container("pm"), "volumeMounts", maps.Clone(mount))
+	var items []any // not the key of the server
+	for _, entry := range []string{parts.AuthorityEntry, parts.ClientEntry, parts.ClientKeyEntry} {
+		items = append(items, map[string]any{"key": entry, "path": entry})
+	}
+	merge(kube.At[map[string]any](p.part("pm"), "spec", "template", "spec"), "volumes",
+		map[string]any{"name": "etcd-tls", "secret": map[string]any{"secretName": EtcdSecret, "items": items}})
 }
 
 // clusters returns the environments as the Package Manager reads them.
@@ -208,7 +257,7 @@ func (o *Options) applyToEntrance(p platform) {
 func spec(o kube.Object) map[string]any { return kube.At[map[string]any](o, "spec") }
 
 // part returns the object that runs a part.
-func (p platform) part(name string) kube.Object { return p[parts[name]+"/oaas-"+name] }
+func (p platform) part(name string) kube.Object { return p[kinds[name]+"/oaas-"+name] }
 
 // container returns the container of a part, which has its name.
 func (p platform) container(part string) kube.Object {

@@ -59,6 +59,18 @@ const (
 	FirstTokenPrefix = "oaas_first_"
 )
 
+// EtcdSecret is the name of the Secret with the certificates of the etcd that the overlay ha installs
+// ([Options.EtcdTLS]), and of its clients. Its entries are those of [parts.Issue] for EtcdNames. The
+// Secret is created once.
+const EtcdSecret = "oaas-etcd"
+
+// EtcdNames are the names by which clients and members call the members of etcd.
+func EtcdNames() []string { return []string{"oaas-etcd", "*.oaas-etcd-peers", "localhost"} }
+
+// TLSLabel is the label of the StatefulSet of etcd, and of its volumes, if the members speak TLS with
+// each other. What is on the volumes says so too, and cannot be changed at once for all of them.
+const TLSLabel = "oaas.io/tls"
+
 // rendered contains the output of kustomize for each overlay, and for the components that options
 // add.
 //

@@ -89,6 +89,10 @@ func TestOptions(t *testing.T) {
 			"StatefulSet/oaas-etcd": "-", "Service/oaas-etcd": "-", "Service/oaas-etcd-peers": "-", "NetworkPolicy/oaas-etcd": "-",
 			"PodDisruptionBudget/oaas-etcd": "-",
 		}},
+		{"etcd with TLS", "ha", func(o *Options) { o.EtcdTLS, o.StorageClass = true, "fast" }, map[string]string{
+			"Deployment/oaas-pm":    "value: https://oaas-etcd:2379|value: /etc/oaas/etcd/client.key|key: client.crt|secretName: oaas-etcd",
+			"StatefulSet/oaas-etcd": "- --peer-client-cert-auth|oaas.io/tls: \"true\"|storageClassName: fast|http://0.0.0.0:2381",
+		}},
 		{"replicas", "ha", func(o *Options) { o.Replicas = map[string]int{"pm": 3, "crm": 4, "gateway": 5, "router": 3} }, map[string]string{
 			"Deployment/oaas-pm": "replicas: 3", "Deployment/oaas-crm": "replicas: 4", "Deployment/oaas-gateway": "replicas: 5",
 			"StatefulSet/oaas-router": "replicas: 3|tcp/oaas-router-2.oaas-router-peers:17447",
@@ -217,6 +221,7 @@ func TestValidate(t *testing.T) {
 		{func(o *Options) { o.StorageSize = "-1Gi" }, `storage size "-1Gi"`},
 		{func(o *Options) { o.Etcd = "http://e:2379" }, "only overlay ha"},
 		{func(o *Options) { o.Overlay, o.Etcd = "ha", "e:2379" }, `etcd "e:2379"`},
+		{func(o *Options) { o.EtcdTLS = true }, "want overlay ha with its own etcd"},
 		{func(o *Options) { o.Replicas = map[string]int{"db": 1} }, `replicas of "db"`},
 		{func(o *Options) { o.Replicas = map[string]int{"crm": -1} }, "replicas of crm: -1"},
 		{func(o *Options) { o.Replicas = map[string]int{"pm": 2} }, "require overlay ha, because only one process can use the file of packages"},
@@ -288,7 +293,7 @@ func TestSecretsOfParts(t *testing.T) {
 		}
 		for _, o := range objects {
 			part := strings.TrimPrefix(o.Name(), "oaas-")
-			if parts[part] != o.Kind() {
+			if kinds[part] != o.Kind() {
 				continue
 			}
 			var got []string

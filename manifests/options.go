@@ -42,6 +42,9 @@ type Options struct {
 	// Etcd lists the endpoints of an existing etcd, separated by commas. Without it, the overlay ha
 	// installs its own.
 	Etcd string `json:"etcd,omitempty"`
+	// EtcdTLS makes the installed etcd speak TLS with the Package Manager and among its members, with
+	// the certificates in the Secret [EtcdSecret]. It cannot change while there are volumes of etcd.
+	EtcdTLS bool `json:"etcd_tls,omitempty"`
 	// Environments holds the addresses of Class Runtime Managers by the names of their
 	// environments. They replace the one in this namespace.
 	Environments map[string]string `json:"environments,omitempty"`
@@ -76,9 +79,9 @@ type Options struct {
 	Monitoring bool `json:"monitoring,omitempty"`
 }
 
-// parts are the binaries of the platform that run in pods of the installation, with the kind that
+// kinds are the binaries of the platform that run in pods of the installation, with the kind that
 // runs each.
-var parts = map[string]string{"pm": "Deployment", "crm": "Deployment", "gateway": "Deployment", "router": "StatefulSet"}
+var kinds = map[string]string{"pm": "Deployment", "crm": "Deployment", "gateway": "Deployment", "router": "StatefulSet"}
 
 // Parts returns the names of the parts, for [Options.Replicas].
 func Parts() []string { return []string{"pm", "crm", "gateway", "router"} }
@@ -135,6 +138,9 @@ func (o *Options) validateStorage() error {
 	if o.Etcd != "" && o.Overlay != "ha" {
 		return fmt.Errorf("etcd %q: only overlay ha stores packages in etcd", o.Etcd)
 	}
+	if o.EtcdTLS && (o.Overlay != "ha" || o.Etcd != "") {
+		return errors.New("certificates of etcd: want overlay ha with its own etcd")
+	}
 	if o.Etcd != "" {
 		for one := range strings.SplitSeq(o.Etcd, ",") {
 			if u, err := url.Parse(one); err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" {
@@ -153,7 +159,7 @@ func (o *Options) validateParts() error {
 		return errors.New("token of the Package Manager: overlay edge has no Package Manager")
 	}
 	for part, n := range o.Replicas {
-		if _, known := parts[part]; !known {
+		if _, known := kinds[part]; !known {
 			return fmt.Errorf("replicas of %q: want one of %s", part, strings.Join(Parts(), ", "))
 		}
 		if n < 0 || n > 100 {

@@ -419,6 +419,10 @@ type FunctionStatus struct {
 	Replicas *int32 `json:"replicas,omitempty"`
 	// +optional
 	ReadyReplicas *int32 `json:"ready_replicas,omitempty"`
+	// ColdStarts is how often the function got a pod while it had none.
+	//
+	// +optional
+	ColdStarts int32 `json:"cold_starts,omitempty"`
 	// Revisions are the revisions of the Knative Service that receive calls.
 	//
 	// +optional

@@ -216,6 +216,18 @@ func (c *conn) CloseWrite() error {
 	return nil
 }
 
+// CutWrite is like CloseWrite for data that is not complete. The connection ends within a record of
+// TLS, because many clients take any other end for a proper one.
+func (c *conn) CutWrite() error {
+	if c.encrypted.Load() != nil {
+		_, _ = c.Conn.Write([]byte{0x17}) // the type of a record with data
+	}
+	if half, ok := c.Conn.(interface{ CloseWrite() error }); ok {
+		return half.CloseWrite()
+	}
+	return c.Conn.Close()
+}
+
 // SetLinger sets what happens to unsent data when the connection is closed, as for TCP.
 func (c *conn) SetLinger(seconds int) error {
 	if tcp, ok := c.Conn.(interface{ SetLinger(int) error }); ok {

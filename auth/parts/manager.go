@@ -3,7 +3,6 @@ package parts
 import (
 	"bytes"
 	"crypto"
-	"crypto/ed25519"
 	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
@@ -43,17 +42,7 @@ func ParseManagerKey(text string) (ManagerKey, error) {
 }
 
 // NewManagerKey returns a new key in PEM format.
-func NewManagerKey() string {
-	_, key, err := ed25519.GenerateKey(rand.Reader)
-	if err != nil {
-		panic(err) // the system has no random numbers
-	}
-	text, err := x509.MarshalPKCS8PrivateKey(key)
-	if err != nil {
-		panic(err) // only for other kinds of keys
-	}
-	return string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: text}))
-}
+func NewManagerKey() string { return encodeKey(newKey()) }
 
 // Certificate returns a certificate of the key in PEM format, by which others recognize its owner.
 func (k ManagerKey) Certificate() string { return encodePEM(k.certificate.Certificate[0]) }

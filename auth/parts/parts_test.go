@@ -336,3 +336,37 @@ func TestNobody(t *testing.T) {
 		t.Errorf("nobody listens: %v", err)
 	}
 }
+
+// TestIssue checks that a server and its clients recognize each other by their certificates, and that
+// each is of no use in the other place.
+func TestIssue(t *testing.T) {
+	entries := Issue("store", "*.members")
+	pool := x509.NewCertPool()
+	if !pool.AppendCertsFromPEM([]byte(entries[AuthorityEntry])) {
+		t.Fatal("no authority")
+	}
+	parse := func(entry, keyEntry string) *x509.Certificate {
+		t.Helper()
+		pair, err := tls.X509KeyPair([]byte(entries[entry]), []byte(entries[keyEntry]))
+		if err != nil {
+			t.Fatal(err)
+		}
+		return pair.Leaf
+	}
+	server, client := parse(ServerEntry, ServerKeyEntry), parse(ClientEntry, ClientKeyEntry)
+	for _, c := range []struct {
+		certificate *x509.Certificate
+		name        string
+		use         x509.ExtKeyUsage
+		valid       bool
+	}{
+		{server, "store", x509.ExtKeyUsageServerAuth, true}, {server, "store-0.members", x509.ExtKeyUsageServerAuth, true},
+		{server, "other", x509.ExtKeyUsageServerAuth, false}, {server, "", x509.ExtKeyUsageClientAuth, false},
+		{client, "", x509.ExtKeyUsageClientAuth, true}, {client, "", x509.ExtKeyUsageServerAuth, false},
+	} {
+		_, err := c.certificate.Verify(x509.VerifyOptions{Roots: pool, DNSName: c.name, KeyUsages: []x509.ExtKeyUsage{c.use}})
+		if (err == nil) != c.valid {
+			t.Errorf("%v for %q, use %d: %v", c.certificate.DNSNames, c.name, c.use, err)
+		}
+	}
+}

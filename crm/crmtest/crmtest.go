@@ -77,7 +77,7 @@ func start(ctx context.Context) (_ *Server, stop func() error, err error) {
 		return nil, nil, errors.Join(err, os.RemoveAll(dir))
 	}
 	stop = func() error { return errors.Join(stopServers(), os.RemoveAll(dir)) }
-	if err := install(ctx, config); err != nil {
+	if err := Install(ctx, config); err != nil {
 		return nil, nil, errors.Join(err, stop())
 	}
 	return &Server{config, filepath.Join(dir, "admin.conf")}, stop, nil
@@ -114,8 +114,9 @@ func (s *Server) Namespace(t testing.TB) string {
 	return n.Name
 }
 
-// install installs the CRD and waits until it is served.
-func install(ctx context.Context, config *rest.Config) error {
+// Install installs the definitions of this project in an API server, and waits until ClassRuntimes
+// are served.
+func Install(ctx context.Context, config *rest.Config) error {
 	definitions, err := manifests.Definitions()
 	if err != nil {
 		return err

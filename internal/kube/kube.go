@@ -197,6 +197,9 @@ type LogOptions struct {
 	// lines. Since is their maximum age, in whole seconds; 0 means any age.
 	Tail  int
 	Since time.Duration
+	// After, if it is not zero, selects lines from the second of this time on. Since then has no
+	// effect.
+	After time.Time
 }
 
 // Logs returns the log of a container. Each line begins with its time (RFC 3339) and a space.
@@ -210,7 +213,9 @@ func (c *Client) Logs(ctx context.Context, namespace, pod string, o LogOptions) 
 	if o.Tail >= 0 {
 		q.Set("tailLines", strconv.Itoa(o.Tail))
 	}
-	if o.Since > 0 {
+	if !o.After.IsZero() {
+		q.Set("sinceTime", o.After.UTC().Format(time.RFC3339))
+	} else if o.Since > 0 {
 		q.Set("sinceSeconds", strconv.FormatInt(int64(max(1, (o.Since+time.Second-1)/time.Second)), 10))
 	}
 	path := "/api/v1/namespaces/" + url.PathEscape(namespace) + "/pods/" + url.PathEscape(pod) + "/log"

@@ -70,13 +70,21 @@ func Files(version string) (map[string]string, error) {
 		"templates/chain.yaml":  secretIf(".Values.secrets.create", manifests.ChainSecret, manifests.ChainSecretKey),
 		"templates/token.yaml":  secretIf(`and .Values.secrets.create .Values.pm.protect (ne .Values.overlay "edge")`, manifests.TokenSecret, manifests.TokenSecretKey),
 		"templates/access.yaml": secretIf(`and .Values.secrets.create .Values.protected (ne .Values.overlay "edge")`, manifests.AccessSecret, manifests.AccessKey, manifests.FirstToken, manifests.TLSOnly, manifests.ManagerKey, manifests.ManagerCertificate),
+		"templates/etcd.yaml":   fmt.Sprintf("{{- if "+etcdTLS+" }}\n"+secret+etcdEntries+"{{- end }}\n", manifests.EtcdSecret, `"`+strings.Join(manifests.EtcdNames(), `" "`)+`"`),
+		"templates/_etcd.tpl":   fmt.Sprintf(helpers, manifests.TLSLabel),
 	}
 	for _, overlay := range manifests.Overlays() {
-		objects, err := render(overlay, false)
+		objects, err := render(overlay, nil)
 		if err != nil {
 			return nil, err
 		}
-		text, err := template(objects, files)
+		var secure []kube.Object
+		if overlay == "ha" {
+			if secure, err = render(overlay, func(o *manifests.Options) { o.EtcdTLS = true }); err != nil {
+				return nil, err
+			}
+		}
+		text, err := template(objects, secure, files)
 		if err != nil {
 			return nil, err
 		}
@@ -114,22 +122,26 @@ func secretIf(condition, name string, keys ...string) string {
 	return text + "{{- end }}\n"
 }
 
-// render renders an overlay with the placeholders.
-func render(overlay string, monitoring bool) ([]kube.Object, error) {
-	return manifests.Render(manifests.Options{
+// render renders an overlay with the placeholders, and with a change of the options if there is one.
+func render(overlay string, change func(*manifests.Options)) ([]kube.Object, error) {
+	o := manifests.Options{
 		Overlay: overlay, Namespace: namespace, ImagePrefix: prefix, Version: tag, RegistryHost: registry, RegistryPort: pmPort, GatewayPort: gatewayPort,
 		CRMPort: crmPort, IngressHost: host, IngressClass: class, StorageClass: storage, StorageSize: size, Broker: broker,
-		PackageManager: packages, ModuleHosts: modules, Monitoring: monitoring, ProtectPM: overlay != "edge", Protected: true, MQTTTLS: mqttTLS, GatewayTLS: httpsTLS,
-	})
+		PackageManager: packages, ModuleHosts: modules, ProtectPM: overlay != "edge", Protected: true, MQTTTLS: mqttTLS, GatewayTLS: httpsTLS,
+	}
+	if change != nil {
+		change(&o)
+	}
+	return manifests.Render(o)
 }
 
 // monitoring returns the objects that monitoring adds. They are the same for all overlays.
 func monitoring() (string, error) {
-	all, err := render("small", true)
+	all, err := render("small", func(o *manifests.Options) { o.Monitoring = true })
 	if err != nil {
 		return "", err
 	}
-	without, err := render("small", false)
+	without, err := render("small", nil)
 	if err != nil {
 		return "", err
 	}
@@ -143,23 +155,40 @@ func monitoring() (string, error) {
 			added = append(added, o)
 		}
 	}
-	return template(added, nil)
+	return template(added, nil, nil)
 }
 
-// template returns objects as the text of a template. It adds CRDs to crds, because they need
-// separate files: Helm installs them first and never deletes them.
-func template(objects []kube.Object, crds map[string]string) (string, error) {
-	var b strings.Builder
-	for _, o := range objects {
+// etcdTLS is the condition under which the installed etcd speaks TLS.
+const etcdTLS = `include "oaas.etcdTLS" .`
+
+// template returns objects as the text of a template. secure has those that are others if etcd speaks
+// TLS. It adds CRDs to crds, because they need separate files: Helm installs them first and never
+// deletes them.
+func template(objects, secure []kube.Object, crds map[string]string) (string, error) {
+	others := map[kube.Ref]string{}
+	for _, o := range secure {
 		text, err := kube.YAML([]kube.Object{o})
 		if err != nil {
 			return "", err
 		}
+		others[kube.RefOf(o)] = string(text)
+	}
+	var b strings.Builder
+	for _, o := range objects {
+		yaml, err := kube.YAML([]kube.Object{o})
+		if err != nil {
+			return "", err
+		}
+		text := string(yaml)
 		if o.Kind() == "CustomResourceDefinition" {
-			crds["crds/"+o.Name()+".yaml"] = string(text)
+			crds["crds/"+o.Name()+".yaml"] = text
 			continue
 		}
-		b.WriteString(conditional(o, document(o, string(text))))
+		made := document(o, text)
+		if other := others[kube.RefOf(o)]; other != "" && other != text {
+			made = fmt.Sprintf("{{- if %s }}\n%s{{- else }}\n%s{{- end }}\n", etcdTLS, document(o, other), made)
+		}
+		b.WriteString(conditional(o, made))
 	}
 	return b.String(), nil
 }

@@ -22,7 +22,7 @@ namespace:
   create: false
 
 secrets:
-  # false: the chart takes the Secrets oaas-chain (entry secret), with protected oaas-access (entries
+  # false: etcd speaks plain text, and the chart takes the Secrets oaas-chain (entry secret), with protected oaas-access (entries
   # key, token, tls_only, manager_key and manager_certificate), and with pm.protect oaas-pm-token (entry
   # token), which you create. Set it if the chart is rendered without access to the cluster, as by helm
   # template or Argo CD, since each rendering would otherwise have other keys
@@ -139,5 +139,32 @@ const managerCertificate = `  {{- if and $there $there.data.manager_certificate 
   manager_certificate: {{ $there.data.manager_certificate }}
   {{- else if or (and .Release.IsInstall (not $there)) (and $there $there.data.manager_key) }}
   manager_certificate: {{ (genSelfSignedCertWithKey "oaas" list list 36500 $manager).Cert | b64enc }}
+  {{- end }}
+`
+
+// helpers has what several templates use. The result of oaas.etcdTLS is that of
+// [install.Installer.EtcdTLS], or empty.
+const helpers = `{{- define "oaas.etcdTLS" }}
+{{- if and .Values.secrets.create (eq .Values.overlay "ha") (not .Values.pm.config.storage.etcd.endpoints) }}
+{{- $there := or (lookup "apps/v1" "StatefulSet" .Release.Namespace "oaas-etcd") (lookup "v1" "PersistentVolumeClaim" .Release.Namespace "data-oaas-etcd-0") }}
+{{- if or (not $there) (dig "metadata" "labels" "%s" "" $there) }}true{{ end }}
+{{- end }}
+{{- end }}
+`
+
+// etcdEntries are the entries of the Secret with the certificates of etcd, as those of [parts.Issue].
+const etcdEntries = `  {{- if $there }}
+  {{- range $entry, $text := $there.data }}
+  {{ $entry }}: {{ $text }}
+  {{- end }}
+  {{- else }}
+  {{- $ca := genCAWithKey "oaas" 36500 (genPrivateKey "ed25519") }}
+  {{- $server := genSignedCertWithKey "" list (list %s) 36500 $ca (genPrivateKey "ed25519") }}
+  {{- $client := genSignedCertWithKey "" list list 36500 $ca (genPrivateKey "ed25519") }}
+  ca.crt: {{ b64enc $ca.Cert }}
+  tls.crt: {{ b64enc $server.Cert }}
+  tls.key: {{ b64enc $server.Key }}
+  client.crt: {{ b64enc $client.Cert }}
+  client.key: {{ b64enc $client.Key }}
   {{- end }}
 `

@@ -455,6 +455,11 @@ spec:
                 items:
                   description: FunctionStatus is the observed state of a function.
                   properties:
+                    cold_starts:
+                      description: ColdStarts is how often the function got a pod
+                        while it had none.
+                      format: int32
+                      type: integer
                     function_key:
                       type: string
                     lastTransitionTime:

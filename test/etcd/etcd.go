@@ -41,7 +41,7 @@ func Start(t *testing.T) *Server {
 // Up starts the server again after Down.
 func (s *Server) Up(t *testing.T) {
 	t.Helper()
-	s.cmd = exec.Command(binary(t), s.args...)
+	s.cmd = exec.Command(Binary(t), s.args...)
 	s.cmd.Stdout, s.cmd.Stderr = &s.out, &s.out
 	if err := s.cmd.Start(); err != nil {
 		t.Fatal(err)
@@ -77,9 +77,9 @@ func (s *Server) Down() {
 	_ = s.cmd.Wait()
 }
 
-// binary returns the path of the etcd binary that test clusters use, and builds it if it is not in
+// Binary returns the path of the etcd binary that test clusters use, and builds it if it is not in
 // the cache. OAAS_TEST_ETCD overrides the path.
-func binary(t *testing.T) string {
+func Binary(t *testing.T) string {
 	t.Helper()
 	if file := os.Getenv("OAAS_TEST_ETCD"); file != "" {
 		return file

@@ -2,6 +2,7 @@ package helm
 
 import (
 	"crypto/tls"
+	"crypto/x509"
 	"encoding/base64"
 	"fmt"
 	"io"
@@ -25,17 +26,17 @@ import (
 	"github.com/hpcclab/oaas-go/manifests"
 )
 
-// cluster is the cluster in which the chart looks up Secrets.
+// cluster is the cluster in which the chart looks up objects.
 type cluster struct{ dynamic.Interface }
 
 // GetClientFor implements engine.ClientProvider.
-func (c cluster) GetClientFor(string, string) (dynamic.NamespaceableResourceInterface, bool, error) {
-	return c.Resource(schema.GroupVersionResource{Version: "v1", Resource: "secrets"}), true, nil
+func (c cluster) GetClientFor(apiVersion, kind string) (dynamic.NamespaceableResourceInterface, bool, error) {
+	of, err := schema.ParseGroupVersion(apiVersion)
+	return c.Resource(of.WithResource(strings.ToLower(kind) + "s")), true, err
 }
 
-// render returns the objects of the chart by kind/name, as rendered in a cluster with these
-// Secrets.
-func render(t *testing.T, values map[string]any, secrets ...runtime.Object) map[string]map[string]any {
+// render returns the objects of the chart by kind/name, as rendered in a cluster with these objects.
+func render(t *testing.T, values map[string]any, there ...runtime.Object) map[string]map[string]any {
 	t.Helper()
 	c, err := loader.Load("../../manifests/helm/oaas")
 	if err != nil {
@@ -46,7 +47,7 @@ func render(t *testing.T, values map[string]any, secrets ...runtime.Object) map[
 	if err != nil {
 		t.Fatal(err)
 	}
-	files, err := engine.RenderWithClientProvider(c, all, cluster{fake.NewSimpleDynamicClient(runtime.NewScheme(), secrets...)})
+	files, err := engine.RenderWithClientProvider(c, all, cluster{fake.NewSimpleDynamicClient(runtime.NewScheme(), there...)})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -89,7 +90,8 @@ func TestSameObjects(t *testing.T) {
 		change func(*manifests.Options)
 	}{
 		{"small", ``, func(*manifests.Options) {}},
-		{"ha", `overlay: ha`, func(o *manifests.Options) { o.Overlay = "ha" }},
+		{"ha", `overlay: ha`, func(o *manifests.Options) { o.Overlay, o.EtcdTLS = "ha", true }},
+		{"ha without secrets", "overlay: ha\nsecrets: {create: false}", func(o *manifests.Options) { o.Overlay = "ha" }},
 		{"edge", "overlay: edge\npm: {protect: true}\ncrm: {service: {nodePort: 30088}}", func(o *manifests.Options) { o.Overlay, o.CRMPort = "edge", 30088 }},
 		{"values", `
 image: {prefix: "r.example/a", version: v9}
@@ -103,8 +105,8 @@ prometheus: {operator: {enabled: true}}`, func(o *manifests.Options) {
 			o.GatewayTLS = "entrance"
 			o.Monitoring, o.ProtectPM, o.PackageManager, o.ModuleHosts = true, true, "http://packages.example", "a:81,b"
 		}},
-		{"ha, protected", "overlay: ha\npm: {protect: true}", func(o *manifests.Options) { o.Overlay, o.ProtectPM = "ha", true }},
-		{"ha, with credentials", "overlay: ha\nprotected: true", func(o *manifests.Options) { o.Overlay, o.Protected = "ha", true }},
+		{"ha, protected", "overlay: ha\npm: {protect: true}", func(o *manifests.Options) { o.Overlay, o.ProtectPM, o.EtcdTLS = "ha", true, true }},
+		{"ha, with credentials", "overlay: ha\nprotected: true", func(o *manifests.Options) { o.Overlay, o.Protected, o.EtcdTLS = "ha", true, true }},
 		{"none", "gateway: {replicas: 0}", func(o *manifests.Options) { o.Replicas = map[string]int{"gateway": 0} }},
 		{"etcd", "overlay: ha\npm: {storage: {className: fast}, config: {storage: {etcd: {endpoints: \"http://a:2379,http://b:2379\"}}}}", func(o *manifests.Options) {
 			o.Overlay, o.Etcd, o.StorageClass = "ha", "http://a:2379,http://b:2379", "fast"
@@ -122,7 +124,12 @@ prometheus: {operator: {enabled: true}}`, func(o *manifests.Options) {
 				t.Fatal(err)
 			}
 			chart := render(t, values)
-			wantSecret(t, chart, manifests.ChainSecret, manifests.ChainSecretKey)
+			if !strings.Contains(c.values, "create: false") {
+				wantSecret(t, chart, manifests.ChainSecret, manifests.ChainSecretKey)
+			}
+			if o.EtcdTLS {
+				wantSecret(t, chart, manifests.EtcdSecret, parts.ServerKeyEntry)
+			}
 			if o.ProtectPM {
 				wantSecret(t, chart, manifests.TokenSecret, manifests.TokenSecretKey)
 			}
@@ -206,6 +213,89 @@ func TestManagerKey(t *testing.T) {
 		}
 		if _, err := parts.ParseManagerKey(entry(chart, manifests.ManagerKey)); err != nil {
 			t.Error(err)
+		}
+	}
+}
+
+// TestEtcdTLS checks that the etcd of a new installation speaks TLS, with certificates that stay, and
+// that another one stays as it is.
+func TestEtcdTLS(t *testing.T) {
+	values := map[string]any{"overlay": "ha"}
+	endpoint := func(chart map[string]map[string]any) string {
+		for _, part := range strings.Fields(fmt.Sprint(chart["Deployment/oaas-pm"])) {
+			if _, at, found := strings.Cut(part, "://oaas-etcd"); found {
+				return strings.TrimSuffix(part, "://oaas-etcd"+at)
+			}
+		}
+		return ""
+	}
+	first := render(t, values)
+	data, _, _ := unstructured.NestedStringMap(first["Secret/"+manifests.EtcdSecret], "data")
+	entries := map[string]string{}
+	for name, text := range data {
+		decoded, err := base64.StdEncoding.DecodeString(text)
+		if err != nil {
+			t.Fatal(err)
+		}
+		entries[name] = string(decoded)
+	}
+	pool := x509.NewCertPool()
+	pool.AppendCertsFromPEM([]byte(entries[parts.AuthorityEntry]))
+	for _, c := range []struct {
+		entry, key string
+		names      []string
+		use        x509.ExtKeyUsage
+	}{
+		{parts.ServerEntry, parts.ServerKeyEntry, []string{"oaas-etcd", "oaas-etcd-2.oaas-etcd-peers", "localhost"}, x509.ExtKeyUsageServerAuth},
+		{parts.ClientEntry, parts.ClientKeyEntry, []string{""}, x509.ExtKeyUsageClientAuth},
+	} {
+		pair, err := tls.X509KeyPair([]byte(entries[c.entry]), []byte(entries[c.key]))
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, name := range c.names {
+			if _, err := pair.Leaf.Verify(x509.VerifyOptions{Roots: pool, DNSName: name, KeyUsages: []x509.ExtKeyUsage{c.use}}); err != nil {
+				t.Errorf("%s for %q: %v", c.entry, name, err)
+			}
+		}
+		if c.entry == parts.ClientEntry && len(pair.Leaf.DNSNames) > 0 {
+			t.Errorf("etcd would look for a client at %q", pair.Leaf.DNSNames)
+		}
+	}
+	if len(data) != 5 || endpoint(first) != "value:https" {
+		t.Errorf("a new installation has %d entries and %s", len(data), endpoint(first))
+	}
+
+	object := func(kind, name string, labels map[string]string) *unstructured.Unstructured {
+		o := &unstructured.Unstructured{Object: map[string]any{}}
+		version := schema.GroupVersion{Version: "v1"}
+		if kind == "StatefulSet" {
+			version.Group = "apps"
+		}
+		o.SetGroupVersionKind(version.WithKind(kind))
+		o.SetNamespace("shop")
+		o.SetName(name)
+		o.SetLabels(labels)
+		return o
+	}
+	encrypted := map[string]string{manifests.TLSLabel: "true"}
+	secret := &unstructured.Unstructured{Object: first["Secret/"+manifests.EtcdSecret]}
+	second := render(t, values, secret, object("StatefulSet", "oaas-etcd", encrypted))
+	if again, _, _ := unstructured.NestedStringMap(second["Secret/"+manifests.EtcdSecret], "data"); !maps.Equal(again, data) || endpoint(second) != "value:https" {
+		t.Errorf("an upgrade makes %d other entries, %s", len(again), endpoint(second))
+	}
+	for _, c := range []struct {
+		there runtime.Object
+		want  string
+	}{
+		{object("StatefulSet", "oaas-etcd", map[string]string{"a": "b"}), "value:http"},
+		{object("StatefulSet", "oaas-etcd", nil), "value:http"},
+		{object("PersistentVolumeClaim", "data-oaas-etcd-0", nil), "value:http"},
+		{object("PersistentVolumeClaim", "data-oaas-etcd-0", encrypted), "value:https"},
+	} {
+		chart := render(t, values, c.there)
+		if _, has := chart["Secret/"+manifests.EtcdSecret]; endpoint(chart) != c.want || has != (c.want == "value:https") {
+			t.Errorf("with %v: %s, certificates: %v", c.there, endpoint(chart), has)
 		}
 	}
 }

@@ -43,6 +43,9 @@ rules:
 - apiGroups: [""]
   resources: [pods]
   verbs: [get, list, watch, patch, delete] # a grid's pod that is stuck with an old template
+- apiGroups: [""]
+  resources: [pods/log]
+  verbs: [get] # what functions print
 - apiGroups: ["", events.k8s.io]
   resources: [events]
   verbs: [create, patch, list] # list for the reason why a pod cannot be created

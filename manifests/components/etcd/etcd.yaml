@@ -1,5 +1,5 @@
-# Three members, of which one can fail. The network policy admits only the Package Manager, because
-# etcd has no authentication.
+# Three members, of which one can fail. `oaas install` and the Helm chart add certificates, by which
+# they know each other and the Package Manager. Without them, only the network policy protects etcd.
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:

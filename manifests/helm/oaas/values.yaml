@@ -10,7 +10,7 @@ namespace:
   create: false
 
 secrets:
-  # false: the chart takes the Secrets oaas-chain (entry secret), with protected oaas-access (entries
+  # false: etcd speaks plain text, and the chart takes the Secrets oaas-chain (entry secret), with protected oaas-access (entries
   # key, token, tls_only, manager_key and manager_certificate), and with pm.protect oaas-pm-token (entry
   # token), which you create. Set it if the chart is rendered without access to the cluster, as by helm
   # template or Argo CD, since each rendering would otherwise have other keys

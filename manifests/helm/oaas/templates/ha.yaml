@@ -161,6 +161,12 @@ rules:
   - delete
 - apiGroups:
   - ""
+  resources:
+  - pods/log
+  verbs:
+  - get
+- apiGroups:
+  - ""
   - events.k8s.io
   resources:
   - events
@@ -751,6 +757,158 @@ spec:
     app: router
     platform: oaas
 {{- if not .Values.pm.config.storage.etcd.endpoints }}
+{{- if include "oaas.etcdTLS" . }}
+---
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  labels:
+    app.kubernetes.io/managed-by: {{ .Release.Service }}
+    app.kubernetes.io/name: oaas-etcd
+    app.kubernetes.io/part-of: oaas
+    oaas.io/tls: "true"
+  name: oaas-etcd
+  namespace: {{ .Release.Namespace }}
+spec:
+  podManagementPolicy: Parallel
+  replicas: 3
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: oaas-etcd
+  serviceName: oaas-etcd-peers
+  template:
+    metadata:
+      labels:
+        app.kubernetes.io/name: oaas-etcd
+        app.kubernetes.io/part-of: oaas
+    spec:
+      automountServiceAccountToken: false
+      containers:
+      - args:
+        - --name=$(POD_NAME)
+        - --data-dir=/data/etcd
+        - --listen-client-urls=https://0.0.0.0:2379
+        - --advertise-client-urls=https://$(POD_NAME).oaas-etcd-peers:2379
+        - --listen-peer-urls=https://0.0.0.0:2380
+        - --initial-advertise-peer-urls=https://$(POD_NAME).oaas-etcd-peers:2380
+        - --initial-cluster=oaas-etcd-0=https://oaas-etcd-0.oaas-etcd-peers:2380,oaas-etcd-1=https://oaas-etcd-1.oaas-etcd-peers:2380,oaas-etcd-2=https://oaas-etcd-2.oaas-etcd-peers:2380
+        - --initial-cluster-token=oaas
+        - --listen-metrics-urls=http://0.0.0.0:2381
+        - --auto-compaction-mode=periodic
+        - --auto-compaction-retention=1h
+        - --cert-file=/etc/oaas/etcd/tls.crt
+        - --key-file=/etc/oaas/etcd/tls.key
+        - --trusted-ca-file=/etc/oaas/etcd/ca.crt
+        - --client-cert-auth
+        - --client-cert-file=/etc/oaas/etcd/client.crt
+        - --client-key-file=/etc/oaas/etcd/client.key
+        - --peer-cert-file=/etc/oaas/etcd/tls.crt
+        - --peer-key-file=/etc/oaas/etcd/tls.key
+        - --peer-trusted-ca-file=/etc/oaas/etcd/ca.crt
+        - --peer-client-cert-auth
+        - --peer-client-cert-file=/etc/oaas/etcd/client.crt
+        - --peer-client-key-file=/etc/oaas/etcd/client.key
+        - --tls-min-version=TLS1.3
+        command:
+        - etcd
+        env:
+        - name: ETCDCTL_KEY
+          value: /etc/oaas/etcd/client.key
+        - name: ETCDCTL_CERT
+          value: /etc/oaas/etcd/client.crt
+        - name: ETCDCTL_CACERT
+          value: /etc/oaas/etcd/ca.crt
+        - name: ETCDCTL_ENDPOINTS
+          value: https://localhost:2379
+        - name: POD_NAME
+          valueFrom:
+            fieldRef:
+              fieldPath: metadata.name
+        image: registry.k8s.io/etcd:3.6.4-0
+        livenessProbe:
+          failureThreshold: 6
+          httpGet:
+            path: /livez
+            port: metrics
+          periodSeconds: 10
+        name: etcd
+        ports:
+        - containerPort: 2379
+          name: client
+        - containerPort: 2380
+          name: peer
+        - containerPort: 2381
+          name: metrics
+        readinessProbe:
+          httpGet:
+            path: /readyz
+            port: metrics
+          periodSeconds: 5
+        resources:
+          limits:
+            memory: 512Mi
+          requests:
+            cpu: 50m
+            memory: 64Mi
+        securityContext:
+          allowPrivilegeEscalation: false
+          capabilities:
+            drop:
+            - ALL
+          readOnlyRootFilesystem: true
+        startupProbe:
+          failureThreshold: 90
+          httpGet:
+            path: /livez
+            port: metrics
+          periodSeconds: 2
+        volumeMounts:
+        - mountPath: /etc/oaas/etcd
+          name: etcd-tls
+          readOnly: true
+        - mountPath: /data
+          name: data
+        - mountPath: /tmp
+          name: tmp
+      enableServiceLinks: false
+      securityContext:
+        fsGroup: 65532
+        fsGroupChangePolicy: OnRootMismatch
+        runAsGroup: 65532
+        runAsNonRoot: true
+        runAsUser: 65532
+        seccompProfile:
+          type: RuntimeDefault
+      topologySpreadConstraints:
+      - labelSelector:
+          matchLabels:
+            app.kubernetes.io/name: oaas-etcd
+        maxSkew: 1
+        topologyKey: kubernetes.io/hostname
+        whenUnsatisfiable: ScheduleAnyway
+      volumes:
+      - name: etcd-tls
+        secret:
+          secretName: oaas-etcd
+      - emptyDir: {}
+        name: tmp
+  volumeClaimTemplates:
+  - metadata:
+      labels:
+        app.kubernetes.io/name: oaas-etcd
+        app.kubernetes.io/part-of: oaas
+        oaas.io/tls: "true"
+      name: data
+    spec:
+      accessModes:
+      - ReadWriteOnce
+      resources:
+        requests:
+          storage: 2Gi
+  {{- with .Values.pm.storage.className }}
+      storageClassName: {{ . }}
+  {{- end }}
+{{- else }}
 ---
 apiVersion: apps/v1
 kind: StatefulSet
@@ -872,6 +1030,7 @@ spec:
   {{- with .Values.pm.storage.className }}
       storageClassName: {{ . }}
   {{- end }}
+{{- end }}
 {{- end }}
 ---
 apiVersion: apps/v1
@@ -1286,6 +1445,176 @@ spec:
       {{- end }}
       - emptyDir: {}
         name: tmp
+{{- if include "oaas.etcdTLS" . }}
+---
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  labels:
+    app.kubernetes.io/managed-by: {{ .Release.Service }}
+    app.kubernetes.io/name: oaas-pm
+    app.kubernetes.io/part-of: oaas
+  name: oaas-pm
+  namespace: {{ .Release.Namespace }}
+spec:
+  replicas: 2
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: oaas-pm
+  strategy:
+    rollingUpdate:
+      maxSurge: 1
+      maxUnavailable: 0
+    type: RollingUpdate
+  template:
+    metadata:
+      labels:
+        app.kubernetes.io/name: oaas-pm
+        app.kubernetes.io/part-of: oaas
+    spec:
+      automountServiceAccountToken: {{ .Values.protected }}
+      containers:
+      - env:
+        {{- if .Values.protected }}
+        - name: OAAS_FIRST_TOKEN
+          valueFrom:
+            secretKeyRef:
+              key: token
+              name: oaas-access
+        {{- end }}
+        {{- if .Values.protected }}
+        - name: OAAS_MANAGER_KEY
+          valueFrom:
+            secretKeyRef:
+              key: manager_key
+              name: oaas-access
+              optional: true
+        {{- end }}
+        {{- if .Values.protected }}
+        - name: OAAS_ACCESS_KEY
+          valueFrom:
+            secretKeyRef:
+              key: key
+              name: oaas-access
+        {{- end }}
+        {{- if .Values.protected }}
+        - name: OAAS_TLS_ONLY
+          valueFrom:
+            secretKeyRef:
+              key: tls_only
+              name: oaas-access
+              optional: true
+        {{- end }}
+        - name: ETCD_ENDPOINTS
+          value: https://oaas-etcd:2379
+        - name: ETCD_TLS_CA_CERT
+          value: /etc/oaas/etcd/ca.crt
+        - name: ETCD_TLS_CLIENT_CERT
+          value: /etc/oaas/etcd/client.crt
+        - name: ETCD_TLS_CLIENT_KEY
+          value: /etc/oaas/etcd/client.key
+        {{- if .Values.pm.protect }}
+        - name: OAAS_PM_TOKEN
+          valueFrom:
+            secretKeyRef:
+              key: token
+              name: oaas-pm-token
+        {{- end }}
+        - name: OAAS_REGISTRY_HOST
+          value: {{ .Values.registry.host | default (printf "oaas-pm.%s" .Release.Namespace) }}
+        - name: STORAGE_TYPE
+          value: etcd
+        - name: SERVER_HOST
+          value: 0.0.0.0
+        - name: SERVER_PORT
+          value: "8080"
+        - name: OAAS_PM_DATA_DIR
+          value: /data
+        - name: POD_NAMESPACE
+          valueFrom:
+            fieldRef:
+              fieldPath: metadata.namespace
+        - name: CRM_DEFAULT_URL
+          value: http://oaas-crm:8088
+        - name: GATEWAY_URL
+          value: http://oaas-gateway
+        image: {{ .Values.image.prefix }}/oaas-pm:{{ .Values.image.version | default .Chart.AppVersion }}
+        livenessProbe:
+          failureThreshold: 3
+          httpGet:
+            path: /healthz
+            port: http
+          periodSeconds: 10
+        name: pm
+        ports:
+        - containerPort: 8080
+          name: http
+        readinessProbe:
+          httpGet:
+            path: /readyz
+            port: http
+          periodSeconds: 2
+        resources:
+          limits:
+            memory: 512Mi
+          requests:
+            cpu: 50m
+            memory: 64Mi
+        securityContext:
+          allowPrivilegeEscalation: false
+          capabilities:
+            drop:
+            - ALL
+          readOnlyRootFilesystem: true
+        startupProbe:
+          failureThreshold: 60
+          httpGet:
+            path: /healthz
+            port: http
+          periodSeconds: 1
+        volumeMounts:
+        - mountPath: /etc/oaas/etcd
+          name: etcd-tls
+          readOnly: true
+        - mountPath: /data
+          name: data
+        - mountPath: /tmp
+          name: tmp
+      enableServiceLinks: false
+      securityContext:
+        fsGroup: 65532
+        fsGroupChangePolicy: OnRootMismatch
+        runAsGroup: 65532
+        runAsNonRoot: true
+        runAsUser: 65532
+        seccompProfile:
+          type: RuntimeDefault
+      serviceAccountName: oaas-pm
+      terminationGracePeriodSeconds: 45
+      topologySpreadConstraints:
+      - labelSelector:
+          matchLabels:
+            app.kubernetes.io/name: oaas-pm
+        maxSkew: 1
+        topologyKey: kubernetes.io/hostname
+        whenUnsatisfiable: ScheduleAnyway
+      volumes:
+      - name: etcd-tls
+        secret:
+          items:
+          - key: ca.crt
+            path: ca.crt
+          - key: client.crt
+            path: client.crt
+          - key: client.key
+            path: client.key
+          secretName: oaas-etcd
+      - name: data
+        persistentVolumeClaim:
+          claimName: oaas-pm
+      - emptyDir: {}
+        name: tmp
+{{- else }}
 ---
 apiVersion: apps/v1
 kind: Deployment
@@ -1435,6 +1764,7 @@ spec:
           claimName: oaas-pm
       - emptyDir: {}
         name: tmp
+{{- end }}
 {{- if .Values.gateway.ingress.host }}
 ---
 apiVersion: networking.k8s.io/v1

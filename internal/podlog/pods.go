@@ -1,4 +1,4 @@
-package cli
+package podlog
 
 import (
 	"cmp"
@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/hpcclab/oaas-go/install"
 	"github.com/hpcclab/oaas-go/internal/kube"
 )
 
@@ -19,10 +18,8 @@ const (
 	serviceLabel  = "serving.knative.dev/service"
 )
 
-var podKind = kube.GroupVersionKind{Version: "v1", Kind: "Pod"}
-
-// logSource is a function as it runs for one class.
-type logSource struct {
+// source is a function as it runs for one class.
+type source struct {
 	function, class, owner string
 	// service is what its pods belong to, "" if it has none; ready says whether calls can start
 	// some, and why is the reason if not.
@@ -30,20 +27,26 @@ type logSource struct {
 	ready        bool
 }
 
-// logPod is a pod of a function.
-type logPod struct {
-	*logSource
+// pod is a pod of a function.
+type pod struct {
+	*source
 	name, revision, waits string
 	// container is the id of the container that runs or ran last, or "" if there was none. before
 	// describes how the last terminated container ended, and previous reports whether that is a
 	// different container.
 	container, before string
 	previous, ending  bool
+	// runs reports whether the container has not ended.
+	runs bool
 }
 
-// pods returns the pods of all sources, oldest first.
-func (l *logs) pods(ctx context.Context) ([]logPod, error) {
-	list, err := l.kube.List(ctx, podKind, l.flags.namespace, install.FunctionLabel)
+// findPods returns the pods of all sources, oldest first.
+func (l *Log) findPods(ctx context.Context) ([]pod, error) {
+	owners := make([]string, len(l.sources))
+	for i := range l.sources {
+		owners[i] = l.sources[i].owner
+	}
+	list, err := l.kube.List(ctx, kube.PodKind, l.Namespace, kube.FunctionLabel+","+kube.OwnerLabel+" in ("+strings.Join(owners, ",")+")")
 	if err != nil {
 		return nil, err
 	}
@@ -51,7 +54,7 @@ func (l *logs) pods(ctx context.Context) ([]logPod, error) {
 		made := func(o kube.Object) string { return kube.At[string](o, "metadata", "creationTimestamp") }
 		return cmp.Or(strings.Compare(made(a), made(b)), strings.Compare(a.Name(), b.Name()))
 	})
-	var pods []logPod
+	var pods []pod
 	for _, pod := range list {
 		for i := range l.sources {
 			if s := &l.sources[i]; s.owns(pod) {
@@ -64,8 +67,8 @@ func (l *logs) pods(ctx context.Context) ([]logPod, error) {
 
 // owns reports whether a pod belongs to the source. Knative's label names the service of a pod;
 // without Knative, a variable of the container does.
-func (s *logSource) owns(pod kube.Object) bool {
-	if pod.Label(install.OwnerLabel) != s.owner || s.service == "" {
+func (s *source) owns(pod kube.Object) bool {
+	if pod.Label(kube.OwnerLabel) != s.owner || s.service == "" {
 		return false
 	}
 	if name := pod.Label(serviceLabel); name != "" {
@@ -76,13 +79,14 @@ func (s *logSource) owns(pod kube.Object) bool {
 	})
 }
 
-func podOf(s *logSource, o kube.Object) logPod {
-	p := logPod{logSource: s, name: o.Name(), revision: o.Label(revisionLabel), waits: install.PodReason(o), ending: o.Ends()}
+func podOf(s *source, o kube.Object) pod {
+	p := pod{source: s, name: o.Name(), revision: o.Label(revisionLabel), waits: kube.PodReason(o), ending: o.Ends()}
 	for _, c := range kube.List(o, "status", "containerStatuses") {
 		if c["name"] != functionContainer {
 			continue
 		}
 		p.container = kube.At[string](c, "containerID")
+		p.runs = kube.At[map[string]any](c, "state", "terminated") == nil
 		if last := kube.At[map[string]any](c, "lastState", "terminated"); last != nil {
 			p.before = fmt.Sprintf("exit code %v, %v; %v restarts", last["exitCode"], last["reason"], c["restartCount"])
 			id := kube.At[string](last, "containerID")
