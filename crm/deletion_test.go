@@ -19,7 +19,7 @@ import (
 // objects without an owner, and the content of deleted namespaces.
 func (r *rig) runGarbageCollector() {
 	r.t.Helper()
-	stop, err := cluster.CollectGarbage(r.ctx, plane.kubeconfig)
+	stop, err := cluster.CollectGarbage(r.ctx, controlPlane(r.t).Kubeconfig)
 	r.must(err)
 	r.t.Cleanup(stop)
 }

@@ -10,6 +10,7 @@ import (
 	servingv1 "knative.dev/serving/pkg/apis/serving/v1"
 
 	"github.com/hpcclab/oaas-go/api/classruntime"
+	"github.com/hpcclab/oaas-go/crm/crmtest"
 	"github.com/hpcclab/oaas-go/crm/render"
 	"github.com/hpcclab/oaas-go/test/cluster"
 )
@@ -28,7 +29,7 @@ func TestKnativeComesLater(t *testing.T) {
 			t.Error(err)
 		}
 	})
-	if err := define(t.Context(), config); err != nil {
+	if err := crmtest.Install(t.Context(), config); err != nil {
 		t.Fatal(err)
 	}
 	r := newUserOf(t, config, "default")

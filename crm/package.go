@@ -23,7 +23,7 @@ const packageHashKey = "oaas.io/package-sha256"
 
 // publishPackage writes the package for the data grid. A new package takes effect as a whole: while
 // one of its functions is not ready, the previous package stays, and publishPackage reports that
-// the new one is held back.
+// the new one is held back. Only the addresses of functions that have lost TLS change before that.
 func (p *reconciliation) publishPackage(ctx context.Context, functions []componentState) (held bool, err error) {
 	want := p.unit.Package(&p.observed)
 	if want == nil {
@@ -34,8 +34,10 @@ func (p *reconciliation) publishPackage(ctx context.Context, functions []compone
 	for _, f := range functions {
 		ready = ready && f.upToDate
 	}
-	if there := p.existing[at]; !ready && there != nil && firstDifference(want, there) != "" {
-		return true, nil
+	if there, _ := p.existing[at].(*corev1.ConfigMap); !ready && there != nil && firstDifference(want, there) != "" {
+		if want = p.unit.PlainPackage(render.PackageText(there.Data), &p.observed); want == nil {
+			return true, nil
+		}
 	}
 	return false, p.apply(ctx, []*unstructured.Unstructured{want})
 }

@@ -188,7 +188,7 @@ func (p *reconciliation) reconcileChildren(ctx context.Context) (outcome, error)
 		return outcome{}, err
 	}
 	out := outcome{functions: p.functionStates()}
-	if err := p.refreshTraffic(); err != nil {
+	if err := p.refreshTraffic(ctx); err != nil {
 		return out, err
 	}
 	held, err := p.publishPackage(ctx, out.functions)
@@ -364,19 +364,27 @@ func (p *reconciliation) observe(ctx context.Context) (render.Observed, error) {
 		}
 	}
 	o.Signs = p.gridSigns()
+	o.Encrypted = p.encryptedFunctions(&o)
 	p.observed = o
-	return o, p.refreshTraffic()
+	return o, p.refreshTraffic(ctx)
 }
 
 // refreshTraffic updates the observed traffic of Knative's routes.
-func (p *reconciliation) refreshTraffic() error {
+func (p *reconciliation) refreshTraffic(ctx context.Context) error {
 	for i := range p.unit.Functions {
 		f := &p.unit.Functions[i]
 		s, _ := p.existing[childRefOf(render.KnativeServiceKind, f.Name)].(*servingv1.Service)
 		if s == nil || f.Name == "" {
 			continue
 		}
-		p.observed.Revisions[f.Key] = servingRevisions(s.Status.Traffic)
+		revisions := servingRevisions(s.Status.Traffic)
+		for i := range revisions {
+			var err error
+			if revisions[i].Encrypted, err = p.encrypts(ctx, revisions[i].Name); err != nil {
+				return err
+			}
+		}
+		p.observed.Revisions[f.Key] = revisions
 		p.observed.StableRevisions[f.Key] = stableRevision(s)
 	}
 	return nil

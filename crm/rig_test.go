@@ -37,19 +37,10 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/metrics/server"
 
 	"github.com/hpcclab/oaas-go/api/classruntime"
+	"github.com/hpcclab/oaas-go/crm/crmtest"
 	"github.com/hpcclab/oaas-go/crm/render"
 	"github.com/hpcclab/oaas-go/test/cluster"
 )
-
-// plane is a control plane that all tests share. It has no nodes, so tests write the statuses that
-// kubelets and Knative would write.
-var plane struct {
-	once       sync.Once
-	config     *rest.Config
-	kubeconfig string
-	stop       func() error
-	err        error
-}
 
 func TestMain(m *testing.M) {
 	flag.Parse()
@@ -58,62 +49,33 @@ func TestMain(m *testing.M) {
 		to = slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.Level(-1)})
 	}
 	ctrl.SetLogger(logr.FromSlogHandler(to))
-	code := m.Run()
-	if plane.stop != nil {
-		if err := plane.stop(); err != nil {
-			fmt.Fprintln(os.Stderr, "end control plane:", err)
-			code = 1
-		}
-	}
-	os.Exit(code)
+	os.Exit(crmtest.Main(m))
 }
 
-func controlPlane(t testing.TB) *rest.Config {
+// withKnative installs the definitions of Knative once in the API server that all tests share.
+var withKnative struct {
+	once sync.Once
+	err  error
+}
+
+// controlPlane returns this API server. It has no nodes, so tests write the statuses that kubelets
+// and Knative would write.
+func controlPlane(t testing.TB) *crmtest.Server {
 	t.Helper()
-	ctx := context.Background()
-	if os.Getenv("CI") == "" && os.Getenv("OAAS_E2E") == "" && !(cluster.Built(ctx, "etcd") && cluster.Built(ctx, "kube-apiserver")) {
-		t.Skip("kube-apiserver and etcd are not built; OAAS_E2E=1 builds them, which takes minutes")
+	s := crmtest.Get(t)
+	withKnative.once.Do(func() { withKnative.err = defineKnative(context.Background(), s.Config) })
+	if withKnative.err != nil {
+		t.Fatal(withKnative.err)
 	}
-	plane.once.Do(func() { plane.err = startPlane(ctx) })
-	if plane.err != nil {
-		t.Fatal(plane.err)
-	}
-	return plane.config
+	return s
 }
 
-func startPlane(ctx context.Context) error {
-	dir, err := os.MkdirTemp("", "oaas-crm-")
-	if err != nil {
-		return err
-	}
-	var stop func() error
-	if plane.config, stop, err = cluster.ControlPlane(ctx, dir); err != nil {
-		return err
-	}
-	plane.kubeconfig = filepath.Join(dir, "admin.conf")
-	plane.stop = func() error { return errors.Join(stop(), os.RemoveAll(dir)) }
-	return errors.Join(define(ctx, plane.config), defineKnative(ctx, plane.config))
-}
-
-// define installs the definition of ClassRuntimes.
-func define(ctx context.Context, config *rest.Config) error {
-	ours, err := cluster.ReadFiles(filepath.Join("..", "manifests", "crds", "oaas.io_*.yaml"))
-	if err != nil {
-		return err
-	}
-	return applied(ctx, config, &classruntime.ClassRuntimeList{}, ours...)
-}
-
+// defineKnative installs the definitions of Knative, and waits until its Services can be listed.
 func defineKnative(ctx context.Context, config *rest.Config) error {
 	definitions, err := cluster.KnativeDefinitions(ctx)
 	if err != nil {
 		return err
 	}
-	return applied(ctx, config, &servingv1.ServiceList{}, definitions...)
-}
-
-// applied applies resource definitions and waits until their objects can be listed.
-func applied(ctx context.Context, config *rest.Config, list client.ObjectList, definitions ...*unstructured.Unstructured) error {
 	applier, err := cluster.NewApplier(config)
 	if err != nil {
 		return err
@@ -126,7 +88,7 @@ func applied(ctx context.Context, config *rest.Config, list client.ObjectList, d
 		if err != nil {
 			return err
 		}
-		return c.List(ctx, list)
+		return c.List(ctx, &servingv1.ServiceList{})
 	})
 }
 
@@ -169,7 +131,7 @@ func newRigIn(t testing.TB, ns string) *rig {
 // newUser returns a rig whose controller does not run yet. It creates a namespace if ns is empty.
 func newUser(t testing.TB, ns string) *rig {
 	t.Helper()
-	return newUserOf(t, controlPlane(t), ns)
+	return newUserOf(t, controlPlane(t).Config, ns)
 }
 
 // newUserOf is like newUser, on another API server.

@@ -13,20 +13,24 @@ import (
 
 // gridSigns reports whether all processes of the data grid sign their calls with the keys that
 // functions would get. During an upgrade, some do not yet, and functions with a key would refuse
-// their calls. Pods that are being deleted count, because their last calls may still run. A data grid
-// that does not exist yet will sign.
-func (p *reconciliation) gridSigns() bool {
+// their calls.
+func (p *reconciliation) gridSigns() bool { return p.gridHasMark(render.SignsKey) }
+
+// gridHasMark reports whether an annotation of all pods of the data grid has the mark of the key that
+// the controller knows. Pods that are being deleted count, because their last calls may still run. A
+// data grid that does not exist yet will have it.
+func (p *reconciliation) gridHasMark(key string) bool {
 	mark := p.unit.SignatureMark()
 	if mark == "" {
 		return false
 	}
 	set, _ := p.existing[childRefOf(statefulSetKind, p.unit.ODGM.Name)].(*appsv1.StatefulSet)
-	if set != nil && set.Spec.Template.Annotations[render.SignsKey] != mark {
+	if set != nil && set.Spec.Template.Annotations[key] != mark {
 		return false
 	}
 	selector := labels.SelectorFromSet(p.unit.GridSelector())
 	for i := range p.pods {
-		if pod := &p.pods[i]; selector.Matches(labels.Set(pod.Labels)) && pod.Annotations[render.SignsKey] != mark {
+		if pod := &p.pods[i]; selector.Matches(labels.Set(pod.Labels)) && pod.Annotations[key] != mark {
 			return false
 		}
 	}

@@ -277,6 +277,13 @@ func (p *reconciliation) functionStatus(parts []componentState, before []classru
 			s.ObservedURL = &f.URL
 		}
 		p.setReplicaStatus(f, &s)
+		had := new(int32) // a new function has had no pod
+		if i := slices.IndexFunc(before, func(b classruntime.FunctionStatus) bool { return b.FunctionKey == s.FunctionKey }); i >= 0 {
+			had, s.ColdStarts = before[i].Replicas, before[i].ColdStarts
+		}
+		if had != nil && *had == 0 && s.Replicas != nil && *s.Replicas > 0 {
+			s.ColdStarts++
+		}
 		s.LastTransitionTime = p.transitionTime(&s, before)
 		all[i] = s
 	}

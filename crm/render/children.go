@@ -3,6 +3,8 @@ package render
 import (
 	"encoding/json"
 	"slices"
+	"strconv"
+	"strings"
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
@@ -43,12 +45,16 @@ type Observed struct {
 	// Signs is true if all processes of the data grid sign their calls, so that functions can have
 	// the key to check them.
 	Signs bool
+	// Encrypted names the Deployments' functions that the data grid can call over TLS, by their keys.
+	Encrypted map[string]bool
 }
 
 // Revision is a revision that receives traffic.
 type Revision struct {
 	Name    string
 	Percent int64
+	// Encrypted is true if the data grid can call it over TLS.
+	Encrypted bool
 }
 
 // traffic returns the traffic targets that hold a new revision at its percentage. Without a
@@ -106,12 +112,33 @@ func (u *Unit) Package(o *Observed) *unstructured.Unstructured {
 	if err != nil {
 		panic("a package cannot be encoded: " + err.Error())
 	}
-	m := corev1.ConfigMap{ObjectMeta: u.meta(u.ODGM.Name, u.classLabels()), Data: map[string]string{packageFile: string(text) + "\n"}}
+	return u.packageObject(string(text) + "\n")
+}
+
+// PlainPackage returns the object with an earlier package in which functions that can no longer be
+// called over TLS get their addresses for plain text. It returns nil if nothing changes.
+func (u *Unit) PlainPackage(earlier string, o *Observed) *unstructured.Unstructured {
+	text := earlier
+	for i := range u.Functions {
+		if f := &u.Functions[i]; f.Name != "" && !o.Encrypted[f.Key] {
+			text = strings.ReplaceAll(text, strconv.Quote(encrypted(f.URL)), strconv.Quote(f.URL))
+		}
+	}
+	if text == earlier {
+		return nil
+	}
+	return u.packageObject(text)
+}
+
+func (u *Unit) packageObject(text string) *unstructured.Unstructured {
+	m := corev1.ConfigMap{ObjectMeta: u.meta(u.ODGM.Name, u.classLabels()), Data: map[string]string{packageFile: text}}
 	return toUnstructured(corev1.SchemeGroupVersion.WithKind("ConfigMap"), &m)
 }
 
 // PackageText returns the package in the data of a ConfigMap that Package has created.
 func PackageText(data map[string]string) string { return data[packageFile] }
+
+func encrypted(url string) string { return "https" + strings.TrimPrefix(url, "http") }
 
 // useRunningFunction changes a function of the package into one that already runs at a URL.
 func (u *Unit) useRunningFunction(f *opackage.Function, o *Observed) {
@@ -122,10 +149,17 @@ func (u *Unit) useRunningFunction(f *opackage.Function, o *Observed) {
 	f.Contract = f.EffectiveContract()
 	f.URL, f.Runtime, f.Source, f.Build, f.Command, f.Scaling = run.URL, "", "", nil, nil, nil
 	f.Config, f.Secrets = nil, nil // the variables belong to the container, and may be secrets
+	if o.Encrypted[f.Key] {
+		f.URL = encrypted(run.URL)
+	}
 	for _, r := range o.Revisions[f.Key] {
+		scheme := "http"
+		if r.Encrypted {
+			scheme = "https"
+		}
 		f.Revisions = append(f.Revisions, opackage.Revision{
 			Name: r.Name, Namespace: u.settings.Namespace, Percent: uint32(r.Percent),
-			URL: "http://" + r.Name + "." + u.settings.Namespace + ".svc.cluster.local",
+			URL: scheme + "://" + r.Name + "." + u.settings.Namespace + ".svc.cluster.local",
 		})
 	}
 }

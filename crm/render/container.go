@@ -59,10 +59,8 @@ func (u *Unit) functionEnv(f *Function, o *Observed) []corev1.EnvVar {
 	}
 	env = append(env, u.zenohEnv("client", o.Routers)...)
 	env = append(env, u.telemetry.env(f.Name)...)
-	if secret := u.KeySecret(f, o); secret != nil {
-		env = append(env, corev1.EnvVar{Name: function.SignatureVariable, ValueFrom: &corev1.EnvVarSource{SecretKeyRef: &corev1.SecretKeySelector{
-			LocalObjectReference: corev1.LocalObjectReference{Name: secret.Name}, Key: keyEntry,
-		}}})
+	if secret := u.KeySecret(f, o); secret != nil && f.signed {
+		env = append(env, keyVariable(secret))
 	}
 	if u.Template != Knative {
 		env = append(env, corev1.EnvVar{Name: "PORT", Value: fmt.Sprint(f.port)}, corev1.EnvVar{Name: "K_SERVICE", Value: f.Name},

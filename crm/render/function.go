@@ -146,9 +146,10 @@ func (u *Unit) deployment(f *Function, o *Observed, scaled *unstructured.Unstruc
 		// the autoscaler needs the request as its reference
 		container.Resources.Requests[corev1.ResourceCPU] = defaultCPURequest(f)
 	}
-	container.ReadinessProbe = &corev1.Probe{
-		ProbeHandler:  corev1.ProbeHandler{TCPSocket: &corev1.TCPSocketAction{Port: intstr.FromInt32(f.port)}},
-		PeriodSeconds: 2, FailureThreshold: 3,
+	container.ReadinessProbe = readinessOf(f.port)
+	containers := []corev1.Container{container}
+	if secret := u.KeySecret(f, o); secret != nil {
+		containers = append(containers, u.tlsProxy(f, secret))
 	}
 	selector := u.labels(podLabels(f))
 	no := false
@@ -161,7 +162,7 @@ func (u *Unit) deployment(f *Function, o *Observed, scaled *unstructured.Unstruc
 	d.Spec.Template = corev1.PodTemplateSpec{
 		ObjectMeta: metav1.ObjectMeta{Labels: selector, Annotations: u.templateAnnotations(f)},
 		Spec: corev1.PodSpec{
-			Containers: []corev1.Container{container}, AutomountServiceAccountToken: &no, EnableServiceLinks: &no, Affinity: podAntiAffinity(selector),
+			Containers: containers, AutomountServiceAccountToken: &no, EnableServiceLinks: &no, Affinity: podAntiAffinity(selector),
 		},
 	}
 	if n := f.callSeconds; n > 0 {
@@ -199,9 +200,12 @@ func (u *Unit) service(f *Function) *unstructured.Unstructured {
 	if f.http2 {
 		port.AppProtocol = new("kubernetes.io/h2c")
 	}
-	s := corev1.Service{ObjectMeta: u.meta(f.Name, functionLabels(f)), Spec: corev1.ServiceSpec{
-		Selector: u.labels(podLabels(f)), Ports: []corev1.ServicePort{port},
-	}}
+	ports := []corev1.ServicePort{port}
+	if u.ServesPackage() {
+		// also on an open platform, whose data grid may use it until it has the next package
+		ports = append(ports, corev1.ServicePort{Name: "https", Port: 443, TargetPort: intstr.FromInt32(proxyPort(f)), Protocol: corev1.ProtocolTCP})
+	}
+	s := corev1.Service{ObjectMeta: u.meta(f.Name, functionLabels(f)), Spec: corev1.ServiceSpec{Selector: u.labels(podLabels(f)), Ports: ports}}
 	return toUnstructured(corev1.SchemeGroupVersion.WithKind("Service"), &s)
 }
 
@@ -218,8 +222,9 @@ func (u *Unit) autoscaler(f *Function, o *Observed) *unstructured.Unstructured {
 	h := autoscalingv2.HorizontalPodAutoscaler{ObjectMeta: u.meta(f.Name, functionLabels(f)), Spec: autoscalingv2.HorizontalPodAutoscalerSpec{
 		ScaleTargetRef: autoscalingv2.CrossVersionObjectReference{APIVersion: "apps/v1", Kind: "Deployment", Name: f.Name},
 		MinReplicas:    &least, MaxReplicas: most,
-		Metrics: []autoscalingv2.MetricSpec{{Type: autoscalingv2.ResourceMetricSourceType, Resource: &autoscalingv2.ResourceMetricSource{
-			Name: corev1.ResourceCPU, Target: autoscalingv2.MetricTarget{Type: autoscalingv2.UtilizationMetricType, AverageUtilization: &percent},
+		// without the proxy, whose request is small and would soon be exceeded
+		Metrics: []autoscalingv2.MetricSpec{{Type: autoscalingv2.ContainerResourceMetricSourceType, ContainerResource: &autoscalingv2.ContainerResourceMetricSource{
+			Name: corev1.ResourceCPU, Container: containerName, Target: autoscalingv2.MetricTarget{Type: autoscalingv2.UtilizationMetricType, AverageUtilization: &percent},
 		}}},
 	}}
 	return toUnstructured(autoscalingv2.SchemeGroupVersion.WithKind("HorizontalPodAutoscaler"), &h)

@@ -241,6 +241,9 @@ func (u *Unit) statefulSet(o *Observed) *unstructured.Unstructured {
 	}
 	volumes := []corev1.Volume{
 		{Name: "tmp", VolumeSource: corev1.VolumeSource{EmptyDir: &corev1.EmptyDirVolumeSource{}}}, fromConfigMap("members", u.ODGM.MembersName()),
+		{Name: "function-ca", VolumeSource: corev1.VolumeSource{Secret: &corev1.SecretVolumeSource{
+			SecretName: KnativeCertificates, Items: []corev1.KeyToPath{{Key: functionCAFile, Path: functionCAFile}}, Optional: new(true),
+		}}},
 	}
 	if u.pkg != nil {
 		volumes = append(volumes, fromConfigMap("package", u.ODGM.Name))
@@ -263,7 +266,7 @@ func (u *Unit) statefulSet(o *Observed) *unstructured.Unstructured {
 	}}
 	s.Annotations = map[string]string{InstallationKey: u.Installation(o)}
 	if mark := u.SignatureMark(); mark != "" {
-		s.Spec.Template.Annotations[SignsKey] = mark
+		s.Spec.Template.Annotations[SignsKey], s.Spec.Template.Annotations[EncryptsKey] = mark, mark
 	}
 	return toUnstructured(appsv1.SchemeGroupVersion.WithKind("StatefulSet"), &s)
 }
@@ -301,6 +304,15 @@ func (u *Unit) volumeClaim(o *Observed) corev1.PersistentVolumeClaim {
 	return c
 }
 
+// KnativeCertificates is the Secret that Knative makes in each namespace with functions if its
+// setting system-internal-tls encrypts calls. The data grid needs only the entry with the authority.
+const KnativeCertificates = "serving-certs"
+
+const (
+	functionCADir  = "/etc/oaas/functions"
+	functionCAFile = "ca.crt"
+)
+
 // backupSecret is the Secret with the variables of data grids for regular backups. It is optional.
 const backupSecret = "oaas-backup"
 
@@ -311,6 +323,7 @@ func (u *Unit) gridContainer(o *Observed) corev1.Container {
 	args := []string{"--data-dir", dataDir}
 	mounts := []corev1.VolumeMount{
 		{Name: volumeName, MountPath: dataDir}, {Name: "tmp", MountPath: "/tmp"}, {Name: "members", MountPath: membersDir, ReadOnly: true},
+		{Name: "function-ca", MountPath: functionCADir, ReadOnly: true},
 	}
 	if u.pkg != nil {
 		args = append([]string{"--package", packageDir + "/" + packageFile}, args...)
@@ -379,6 +392,7 @@ func (u *Unit) gridEnv(routers []Router) []corev1.EnvVar {
 	for name, value := range map[string]string{
 		"ODGM_GROUP": "@" + membersDir + "/members", "ODGM_CLUSTER_ID": u.Owner, "ODGM_COLLECTION": u.ODGM.collections, "ODGM_LOG": u.ODGM.log,
 		"OPRC_CLS_ID": u.Class, "OPRC_DEPLOYMENT_ID": u.Owner, "ODGM_BACKUP_FOLDER": u.settings.Namespace + "/" + u.Class,
+		"ODGM_FUNCTION_CA":     functionCADir + "/" + functionCAFile,
 		"ODGM_PACKAGE_MANAGER": u.settings.PackageManager, "ODGM_MODULE_HOSTS": strings.Join(u.settings.ModuleHosts, ","),
 	} {
 		if value != "" {

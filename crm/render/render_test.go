@@ -11,6 +11,8 @@ import (
 	"strings"
 	"testing"
 
+	appsv1 "k8s.io/api/apps/v1"
+	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime"
@@ -76,7 +78,7 @@ func parse(t *testing.T, cr *classruntime.ClassRuntime, s Settings) *Unit {
 // TestGolden compares every object of a unit with testdata, so that the objects which a cluster
 // receives can be reviewed there.
 func TestGolden(t *testing.T) {
-	revisions := map[string][]Revision{"cart": {{"cart-x1-cart-00001", 90}, {"cart-x1-cart-00002", 10}}}
+	revisions := map[string][]Revision{"cart": {{Name: "cart-x1-cart-00001", Percent: 90}, {Name: "cart-x1-cart-00002", Percent: 10}}}
 	for name, c := range map[string]struct {
 		cr *classruntime.ClassRuntime
 		s  Settings
@@ -84,6 +86,7 @@ func TestGolden(t *testing.T) {
 	}{
 		"knative":    {classRuntime(nil), settings, Observed{Revisions: revisions, Routers: []Router{{"mesh", 7447}}}},
 		"deployment": {classRuntime(func(cr *classruntime.ClassRuntime) { cr.Spec.SelectedTemplate = "k8s" }), settings, Observed{}},
+		"protected":  {twoContracts(), protected, Observed{Signs: true, Encrypted: map[string]bool{"f": true, "g": true}}},
 		"oaas-rs":    {oaasRSRuntime(), Settings{Namespace: "oaas", ODGMImage: "reg/odgm:1", TelemetryEnabled: true, NoNetworkPolicies: true}, Observed{}},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -94,6 +97,45 @@ func TestGolden(t *testing.T) {
 			}
 			golden(t, name, objects)
 		})
+	}
+}
+
+// protected are the settings of a protected platform.
+var protected = Settings{Namespace: "oaas", ODGMImage: "reg/odgm:1", AccessSecret: "oaas-access", AccessKey: "secret of the parts", NoNetworkPolicies: true}
+
+// twoContracts returns a class that runs as Deployments, with a function for each contract.
+func twoContracts() *classruntime.ClassRuntime {
+	return classRuntime(func(cr *classruntime.ClassRuntime) {
+		cr.Spec.PackageClassKey, cr.Spec.SelectedTemplate = "p.C", "k8s"
+		cr.Spec.Package.Raw = []byte(`{"name":"p","classes":[{"key":"C","function_bindings":[{"name":"m","function_key":"f"},{"name":"n","function_key":"g"}]}],
+			"functions":[{"key":"f","provision_config":{"container_image":"i","port":8112}},{"key":"g","contract":"grpc","provision_config":{"container_image":"j"}}]}`)
+	})
+}
+
+// TestKeysOfProxies checks that each proxy has the key of its function, and that containers which do
+// not check signatures have none.
+func TestKeysOfProxies(t *testing.T) {
+	u, o := parse(t, twoContracts(), protected), &Observed{Signs: true}
+	for i, signed := range []bool{true, false} {
+		var d appsv1.Deployment
+		f := &u.Functions[i]
+		if err := runtime.DefaultUnstructuredConverter.FromUnstructured(u.functionObjects(f, o)[0].Object, &d); err != nil {
+			t.Fatal(err)
+		}
+		for _, c := range d.Spec.Template.Spec.Containers {
+			has := slices.ContainsFunc(c.Env, func(v corev1.EnvVar) bool {
+				return v.Name == function.SignatureVariable && v.ValueFrom.SecretKeyRef.Name == u.KeySecret(f, o).Name
+			})
+			if has != (signed || c.Name == ProxyName) {
+				t.Errorf("function %s, container %s: it has the key: %v", f.Key, c.Name, has)
+			}
+		}
+		if n := len(d.Spec.Template.Spec.Containers); n != 2 {
+			t.Errorf("function %s has %d containers, want 2", f.Key, n)
+		}
+	}
+	if u.KeySecret(&u.Functions[1], &Observed{}) != nil {
+		t.Error("a function has a key although its data grid cannot use it")
 	}
 }
 

@@ -22,11 +22,12 @@ func (u *Unit) SignatureMark() string {
 	return shortHash(function.SignatureKey(u.settings.AccessKey, "", ""))
 }
 
-// KeySecret returns the Secret with the key by which a function checks that calls come from the data
-// grid, or nil if the function does not check them. The controller can create Secrets, but neither
-// read nor change them. So another key, or another ClassRuntime of the same name, has another name.
+// KeySecret returns the Secret with the key by which a function and its data grid recognize each
+// other, or nil if the function needs none: with Knative, only those that check signatures do. The
+// controller can create Secrets, but neither read nor change them. So another key, or another
+// ClassRuntime of the same name, has another name.
 func (u *Unit) KeySecret(f *Function, o *Observed) *corev1.Secret {
-	if !o.Signs || !f.signed || f.Name == "" || u.SignatureMark() == "" {
+	if !o.Signs || f.Name == "" || u.pkg == nil || u.SignatureMark() == "" || u.Template == Knative && !f.signed {
 		return nil
 	}
 	yes := true

@@ -58,9 +58,9 @@ type FilesConfig struct {
 	Taken []string
 	// Values adds the new values to the changes of all classes.
 	Values bool
-	// Secret is that of [Functions].
-	Secret string
-	Logger *slog.Logger
+	// Secret and Authority are those of [Functions].
+	Secret, Authority string
+	Logger            *slog.Logger
 }
 
 // Files keeps a grid up to date with package files. The new content of a file is deployed as a
@@ -114,7 +114,7 @@ type content struct {
 
 // ReadFiles reads and checks the package files. It does not deploy them yet.
 func ReadFiles(cfg FilesConfig) (*Files, error) {
-	p := &Files{cfg: cfg, functions: Functions{Secret: cfg.Secret}, log: cfg.Logger, reloads: prometheus.NewCounterVec(prometheus.CounterOpts{
+	p := &Files{cfg: cfg, functions: Functions{Secret: cfg.Secret, Authority: cfg.Authority}, log: cfg.Logger, reloads: prometheus.NewCounterVec(prometheus.CounterOpts{
 		Name: "oaas_package_reloads_total", Help: "Package files that were applied or rejected while the process ran.",
 	}, []string{"outcome"})}
 	for _, name := range cfg.Names {

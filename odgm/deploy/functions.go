@@ -24,8 +24,12 @@ const (
 // Functions manages the transports to functions that run outside this process, and reuses their
 // connections when a new version of a package is deployed. The zero value is ready to use.
 type Functions struct {
-	// Secret is the secret that the parts of a protected platform share: with it, calls are signed.
+	// Secret is the secret that the parts of a protected platform share: with it, calls are signed, and
+	// functions at addresses with https can prove who they are.
 	Secret string
+	// Authority is a file with the certificates by which revisions of Knative are recognized that take
+	// calls over TLS. As long as there is none, calls to them are not encrypted.
+	Authority string
 
 	mu         sync.Mutex
 	transports map[route]*upstream.Transport
@@ -33,7 +37,7 @@ type Functions struct {
 
 // route identifies the destination of a function's calls.
 type route struct {
-	url             string
+	url, key        string // key is that of the function, or ""
 	service, http2  bool
 	namespace, name string
 }
@@ -45,7 +49,8 @@ func (s *Functions) Classes(p *opackage.Package, here func(key string) http.Roun
 	bound := map[string]call.Method{}
 	for i := range p.Functions {
 		f := &p.Functions[i]
-		m, err := s.bind(f)
+		key := function.SignatureKey(s.Secret, p.Name, f.Key)
+		m, err := s.bind(f, key)
 		if f.URL == "" && f.IsWasm() && here != nil {
 			m, err = call.Method{URL: "http://" + p.Name + "-" + f.Key + "/", Transport: here(f.Key)}, isBuilt(f)
 		}
@@ -53,7 +58,7 @@ func (s *Functions) Classes(p *opackage.Package, here func(key string) http.Roun
 			return nil, fault.Wrap(fault.CodeOf(err), err, "function %s", f.Key)
 		}
 		if f.URL != "" && f.EffectiveContract() != opackage.GRPCContract {
-			m.Signer = function.NewSigner(function.SignatureKey(s.Secret, p.Name, f.Key))
+			m.Signer = function.NewSigner(key)
 		}
 		bound[f.Key] = m
 	}
@@ -70,12 +75,13 @@ func isBuilt(f *opackage.Function) error {
 	return nil
 }
 
-// bind returns a method with the destination of a function's calls.
-func (s *Functions) bind(f *opackage.Function) (m call.Method, err error) {
+// bind returns a method with the destination of a function's calls. key is that of the function, or
+// "".
+func (s *Functions) bind(f *opackage.Function, key string) (m call.Method, err error) {
 	if f.URL == "" {
 		return m, fault.New(fault.InvalidArgument, "has no url: this process only runs modules; it calls other functions at their url")
 	}
-	if m.Transport, err = s.transport(routeOf(f, f.URL)); err != nil {
+	if m.Transport, err = s.transport(routeOf(f, f.URL, key)); err != nil {
 		return m, err
 	}
 	m.URL, m.Elastic = f.URL, true
@@ -85,7 +91,7 @@ func (s *Functions) bind(f *opackage.Function) (m call.Method, err error) {
 		return cmp.Or(cmp.Compare(a.Namespace, b.Namespace), cmp.Compare(a.Name, b.Name))
 	})
 	for _, r := range revisions {
-		to := routeOf(f, r.URL)
+		to := routeOf(f, r.URL, key)
 		if r.Namespace != "" {
 			to.namespace, to.name = r.Namespace, r.Name
 		}
@@ -99,16 +105,21 @@ func (s *Functions) bind(f *opackage.Function) (m call.Method, err error) {
 }
 
 // Transport returns the transport that sends calls to a function outside this process, at its url.
-func Transport(f *opackage.Function) (http.RoundTripper, error) { return routeOf(f, f.URL).open() }
-
-func routeOf(f *opackage.Function, url string) route {
-	return route{url: url, service: f.EffectiveContract() == opackage.GRPCContract, http2: f.NeedsHTTP2()}
+func Transport(f *opackage.Function) (http.RoundTripper, error) {
+	return routeOf(f, f.URL, "").open("")
 }
 
-func (r route) open() (*upstream.Transport, error) {
-	cfg := upstream.Config{URL: r.url, Service: r.service, HTTP2: r.http2}
+func routeOf(f *opackage.Function, url, key string) route {
+	return route{url: url, key: key, service: f.EffectiveContract() == opackage.GRPCContract, http2: f.NeedsHTTP2()}
+}
+
+// open returns a transport. authority is that of Functions.
+func (r route) open(authority string) (*upstream.Transport, error) {
+	cfg := upstream.Config{URL: r.url, Service: r.service, HTTP2: r.http2, Key: r.key}
 	if r.name != "" {
 		cfg.Header = http.Header{headerNamespace: {r.namespace}, headerRevision: {r.name}}
+		// Without a running process, Knative's activator answers at the address of a revision.
+		cfg.Authority = &upstream.Authority{File: authority, Names: []string{"kn-routing", "kn-user-" + r.namespace}}
 	}
 	return upstream.New(cfg)
 }
@@ -121,7 +132,7 @@ func (s *Functions) transport(r route) (*upstream.Transport, error) {
 	if t := s.transports[r]; t != nil {
 		return t, nil
 	}
-	t, err := r.open()
+	t, err := r.open(s.Authority)
 	if err != nil {
 		return nil, err
 	}

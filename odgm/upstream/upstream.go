@@ -8,8 +8,10 @@
 package upstream
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
+	"errors"
 	"net"
 	"net/http"
 	"net/url"
@@ -17,6 +19,7 @@ import (
 	"time"
 
 	"github.com/hpcclab/oaas-go/api/fault"
+	"github.com/hpcclab/oaas-go/auth/parts"
 	"github.com/hpcclab/oaas-go/internal/direct"
 )
 
@@ -43,13 +46,20 @@ type Config struct {
 	HTTP2 bool
 	// Header is added to each request.
 	Header http.Header
+	// Authority recognizes the servers of an address that begins with https://. Without it, they need
+	// a certificate for their address, from an authority that this machine trusts.
+	Authority *Authority
+	// Key is that of the function, or "". A server without an Authority can prove that it has this key
+	// instead of having a certificate.
+	Key string
 }
 
 // Transport sends requests to a function. It is safe for concurrent use.
 type Transport struct {
-	cfg Config
-	url *url.URL
-	to  connections
+	cfg   Config
+	url   *url.URL
+	to    connections
+	keyed *tls.Config // for a server that can have the key of the function, or nil
 }
 
 // connections manages the connections to one address.
@@ -73,23 +83,51 @@ func New(cfg Config) (*Transport, error) {
 		u.Path = "/"
 	}
 	t := &Transport{cfg: cfg, url: u}
+	if u.Scheme == "https" && cfg.Authority == nil && cfg.Key != "" {
+		t.keyed = parts.New(cfg.Key, true).ToFunction(u.Hostname())
+	}
 	if cfg.HTTP2 {
-		t.to = newLanes()
+		t.to = newLanes(t.encryption)
 	} else {
-		address := u.Host
-		if u.Port() == "" {
-			address = net.JoinHostPort(u.Hostname(), map[string]string{"http": "80", "https": "443"}[u.Scheme])
-		}
-		dial := dialer.DialContext
-		if u.Scheme == "https" {
-			dial = (&tls.Dialer{NetDialer: dialer}).DialContext
-		}
-		t.to = direct.New(direct.Config{
-			Dial:        func(ctx context.Context) (net.Conn, error) { return dial(ctx, "tcp", address) },
-			IdleTimeout: idleTimeout, MaxIdle: maxIdle, MaxAge: maxAge,
-		})
+		t.to = direct.New(direct.Config{Dial: t.dial, IdleTimeout: idleTimeout, MaxIdle: maxIdle, MaxAge: maxAge})
 	}
 	return t, nil
+}
+
+// encryption returns how to encrypt a connection, or nil if it is not encrypted.
+func (t *Transport) encryption() (*tls.Config, error) {
+	if t.url.Scheme != "https" {
+		return nil, nil
+	}
+	if t.keyed != nil {
+		return t.keyed.Clone(), nil
+	}
+	return t.cfg.Authority.config()
+}
+
+// dial opens a connection for HTTP/1.1.
+func (t *Transport) dial(ctx context.Context) (net.Conn, error) {
+	config, err := t.encryption()
+	if err != nil {
+		return nil, &net.OpError{Op: "dial", Net: "tcp", Err: err}
+	}
+	address := func(port string) string {
+		return net.JoinHostPort(t.url.Hostname(), cmp.Or(t.url.Port(), port))
+	}
+	if config == nil {
+		return dialer.DialContext(ctx, "tcp", address("80"))
+	}
+	return secure(ctx, address("443"), config)
+}
+
+// secure opens an encrypted connection. If that fails, nothing was sent to the function, whatever
+// the reason is: the error is always that of a dial.
+func secure(ctx context.Context, address string, config *tls.Config) (net.Conn, error) {
+	conn, err := (&tls.Dialer{NetDialer: dialer, Config: config}).DialContext(ctx, "tcp", address)
+	if op, ok := errors.AsType[*net.OpError](err); err != nil && (!ok || op.Op != "dial") {
+		err = &net.OpError{Op: "dial", Net: "tcp", Err: err}
+	}
+	return conn, err
 }
 
 // dialer makes connections that detect when their server has disappeared.
@@ -130,48 +168,61 @@ const laneCount = 4
 
 // lanes distributes requests over several HTTP/2 transports, each with one connection.
 type lanes struct {
-	next  atomic.Uint32
-	lanes [laneCount]atomic.Pointer[lane]
+	encryption func() (*tls.Config, error)
+	next       atomic.Uint32
+	lanes      [laneCount]atomic.Pointer[lane]
 }
 
 type lane struct {
 	*http.Transport
-	until time.Time
+	scheme string
+	err    error // the reason why it cannot be used
+	until  time.Time
 }
 
-func newLanes() *lanes {
-	l := &lanes{}
+func newLanes(encryption func() (*tls.Config, error)) *lanes {
+	l := &lanes{encryption: encryption}
 	for i := range l.lanes {
 		// the ages are staggered, so that the lanes are not all replaced at once
-		l.lanes[i].Store(newLane(maxAge * time.Duration(i+1) / laneCount))
+		l.lanes[i].Store(l.open(maxAge * time.Duration(i+1) / laneCount))
 	}
 	return l
 }
 
-func newLane(age time.Duration) *lane {
+func (l *lanes) open(age time.Duration) *lane {
 	t := &http.Transport{
 		DialContext: dialer.DialContext, Protocols: new(http.Protocols), DisableCompression: true, IdleConnTimeout: idleTimeout,
 		HTTP2: &http.HTTP2Config{SendPingTimeout: silence / 2, PingTimeout: silence / 2},
 	}
 	t.Protocols.SetUnencryptedHTTP2(true)
 	t.Protocols.SetHTTP2(true)
-	return &lane{t, time.Now().Add(age)}
+	opened := &lane{Transport: t, scheme: "http", until: time.Now().Add(age)}
+	config, err := l.encryption()
+	if opened.err = err; config != nil {
+		opened.scheme, config.NextProtos = "https", []string{"h2"}
+		t.DialTLSContext = func(ctx context.Context, _, address string) (net.Conn, error) { return secure(ctx, address, config) }
+	}
+	return opened
 }
 
-// RoundTrip sends a request on the next lane in turn. A lane that is too old is replaced; its
-// running requests continue.
+// RoundTrip sends a request, which it changes, on the next lane in turn. A lane that is too old is
+// replaced; its running requests continue.
 func (l *lanes) RoundTrip(req *http.Request) (*http.Response, error) {
 	at := &l.lanes[l.next.Add(1)%laneCount]
 	now := at.Load()
-	if time.Now().After(now.until) {
-		if fresh := newLane(maxAge); at.CompareAndSwap(now, fresh) {
+	if time.Now().After(now.until) || now.err != nil {
+		if fresh := l.open(maxAge); at.CompareAndSwap(now, fresh) {
 			now.CloseIdleConnections() // connections in use close after their idle timeout
 			now = fresh
 		} else {
 			now = at.Load()
 		}
 	}
-	return now.RoundTrip(req)
+	if now.err != nil {
+		return nil, &net.OpError{Op: "dial", Net: "tcp", Err: now.err}
+	}
+	req.URL.Scheme = now.scheme
+	return now.Transport.RoundTrip(req)
 }
 
 func (l *lanes) CloseIdleConnections() {

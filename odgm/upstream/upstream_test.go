@@ -108,7 +108,7 @@ func TestConnectionsOfHTTP2AreRenewed(t *testing.T) {
 	l := transport.to.(*lanes)
 	for i := range l.lanes {
 		now := l.lanes[i].Load()
-		l.lanes[i].Store(&lane{now.Transport, time.Now().Add(-time.Second)})
+		l.lanes[i].Store(&lane{Transport: now.Transport, scheme: "http", until: time.Now().Add(-time.Second)})
 	}
 	begun = time.Now()
 	many()

@@ -106,7 +106,7 @@ apiVersion: v1
 kind: Service
 metadata:
   annotations:
-    oaas.io/applied: ddf2983c15ed9a38
+    oaas.io/applied: ebf59eb4531b430e
   labels:
     app: cart-x1
     oaas.io/function: cart
@@ -126,6 +126,10 @@ spec:
     port: 80
     protocol: TCP
     targetPort: 8080
+  - name: https
+    port: 443
+    protocol: TCP
+    targetPort: 8112
   selector:
     app: cart-x1
     oaas.io/function: cart
@@ -136,7 +140,7 @@ apiVersion: autoscaling/v2
 kind: HorizontalPodAutoscaler
 metadata:
   annotations:
-    oaas.io/applied: 3977493cf2d25118
+    oaas.io/applied: 84ee1ffb76827ac8
   labels:
     app: cart-x1
     oaas.io/function: cart
@@ -153,12 +157,13 @@ metadata:
 spec:
   maxReplicas: 5
   metrics:
-  - resource:
+  - containerResource:
+      container: function
       name: cpu
       target:
         averageUtilization: 80
         type: Utilization
-    type: Resource
+    type: ContainerResource
   minReplicas: 1
   scaleTargetRef:
     apiVersion: apps/v1
@@ -264,7 +269,7 @@ apiVersion: v1
 kind: Service
 metadata:
   annotations:
-    oaas.io/applied: ada2f37dc0a8d65f
+    oaas.io/applied: 9e60c05daaca951b
   labels:
     app: cart-x1
     oaas.io/function: tax
@@ -285,6 +290,10 @@ spec:
     port: 80
     protocol: TCP
     targetPort: 9000
+  - name: https
+    port: 443
+    protocol: TCP
+    targetPort: 8112
   selector:
     app: cart-x1
     oaas.io/function: tax
@@ -295,7 +304,7 @@ apiVersion: autoscaling/v2
 kind: HorizontalPodAutoscaler
 metadata:
   annotations:
-    oaas.io/applied: 9f08a69f691b9049
+    oaas.io/applied: 5777a3a6255a17d9
   labels:
     app: cart-x1
     oaas.io/function: tax
@@ -312,12 +321,13 @@ metadata:
 spec:
   maxReplicas: 20
   metrics:
-  - resource:
+  - containerResource:
+      container: function
       name: cpu
       target:
         averageUtilization: 80
         type: Utilization
-    type: Resource
+    type: ContainerResource
   minReplicas: 1
   scaleTargetRef:
     apiVersion: apps/v1
@@ -494,7 +504,7 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   annotations:
-    oaas.io/applied: 735f03e77f7f0620
+    oaas.io/applied: a2093e6a79b4d719
     oaas.io/installation: 249mh2q1
   labels:
     app: cart-x1
@@ -556,6 +566,8 @@ spec:
               optional: true
         - name: ODGM_CLUSTER_ID
           value: cart-x1
+        - name: ODGM_FUNCTION_CA
+          value: /etc/oaas/functions/ca.crt
         - name: ODGM_GROUP
           value: '@/etc/oaas/members/members'
         - name: ODGM_MODULE_HOSTS
@@ -628,6 +640,9 @@ spec:
         - mountPath: /etc/oaas/members
           name: members
           readOnly: true
+        - mountPath: /etc/oaas/functions
+          name: function-ca
+          readOnly: true
         - mountPath: /etc/oaas/package
           name: package
           readOnly: true
@@ -647,6 +662,13 @@ spec:
       - configMap:
           name: cart-x1-odgm-members
         name: members
+      - name: function-ca
+        secret:
+          items:
+          - key: ca.crt
+            path: ca.crt
+          optional: true
+          secretName: serving-certs
       - configMap:
           name: cart-x1-odgm
         name: package

@@ -305,7 +305,7 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   annotations:
-    oaas.io/applied: 328cced71a0c48a8
+    oaas.io/applied: 10a555fa414681b5
     oaas.io/installation: ld3hgqne
   labels:
     app: cart-x1
@@ -367,6 +367,8 @@ spec:
               optional: true
         - name: ODGM_CLUSTER_ID
           value: cart-x1
+        - name: ODGM_FUNCTION_CA
+          value: /etc/oaas/functions/ca.crt
         - name: ODGM_GROUP
           value: '@/etc/oaas/members/members'
         - name: ODGM_MODULE_HOSTS
@@ -439,6 +441,9 @@ spec:
         - mountPath: /etc/oaas/members
           name: members
           readOnly: true
+        - mountPath: /etc/oaas/functions
+          name: function-ca
+          readOnly: true
         - mountPath: /etc/oaas/package
           name: package
           readOnly: true
@@ -458,6 +463,13 @@ spec:
       - configMap:
           name: cart-x1-odgm-members
         name: members
+      - name: function-ca
+        secret:
+          items:
+          - key: ca.crt
+            path: ca.crt
+          optional: true
+          secretName: serving-certs
       - configMap:
           name: cart-x1-odgm
         name: package

@@ -201,7 +201,7 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   annotations:
-    oaas.io/applied: 139d63618c49de50
+    oaas.io/applied: 382618e51ecaf8e2
     oaas.io/installation: 28he9zf5
   labels:
     app: legacy
@@ -263,6 +263,8 @@ spec:
           value: legacy
         - name: ODGM_COLLECTION
           value: '[{"name":"math.Calc","partition_count":2,"replica_count":1,"shard_type":"none","shard_assignments":[],"options":{},"invocations":{"fn_routes":{"add":{"url":"http://legacy-math-add-pods.oaas.svc.cluster.local/","stateless":true,"standby":false,"active_group":null},"far":{"url":"http://other.oaas.svc.cluster.local/","stateless":true,"standby":false,"active_group":null},"gone":{"url":"https://a.example.com/x","stateless":true,"standby":false,"active_group":null},"plus":{"url":"http://legacy-math-add-pods.oaas.svc.cluster.local/","stateless":true,"standby":false,"active_group":null},"sum":{"url":"wasm://math.sum","stateless":true,"standby":false,"active_group":null,"wasm_module_url":"oci://reg/sum"}},"disabled_fn":[]}}]'
+        - name: ODGM_FUNCTION_CA
+          value: /etc/oaas/functions/ca.crt
         - name: ODGM_GROUP
           value: '@/etc/oaas/members/members'
         - name: ODGM_LOG
@@ -351,6 +353,9 @@ spec:
         - mountPath: /etc/oaas/members
           name: members
           readOnly: true
+        - mountPath: /etc/oaas/functions
+          name: function-ca
+          readOnly: true
       enableServiceLinks: false
       securityContext:
         fsGroup: 65532
@@ -367,6 +372,13 @@ spec:
       - configMap:
           name: legacy-odgm-members
         name: members
+      - name: function-ca
+        secret:
+          items:
+          - key: ca.crt
+            path: ca.crt
+          optional: true
+          secretName: serving-certs
   volumeClaimTemplates:
   - metadata:
       labels:
