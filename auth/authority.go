@@ -264,11 +264,15 @@ func (a *Authority) Certificate(cert *x509.Certificate) (*Caller, error) {
 	case cert.Subject.CommonName == "":
 		return nil, fault.New(fault.Unauthenticated, "the certificate has no common name, which is the subject")
 	}
+	key, now := sha256.Sum256(cert.Raw), a.cfg.Now()
+	if c := a.verified.get(s, key, now); c != nil && !a.expired(c) {
+		return c, nil
+	}
 	c = &Caller{Subject: cert.Subject.CommonName, Issuer: OfCertificates, Groups: cert.Subject.Organization, Expires: cert.NotAfter}
 	if a.expired(c) { // since the connection began
 		return nil, fault.New(fault.Unauthenticated, "the certificate of %s expired at %s", c, c.Expires.Format(time.RFC3339))
 	}
-	return s.granted(c), nil
+	return a.verified.put(s, key, c, now.Add(verifiedTime)), nil
 }
 
 func (a *Authority) expired(c *Caller) bool {

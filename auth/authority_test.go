@@ -175,7 +175,9 @@ func TestOpen(t *testing.T) {
 func TestCertificate(t *testing.T) {
 	a := protected(t, Document{Bindings: []Binding{{Role: Viewer, Issuer: OfCertificates, Group: "ops"}}})
 	cert := func(name string, expires time.Duration) *x509.Certificate {
-		return &x509.Certificate{Subject: pkix.Name{CommonName: name, Organization: []string{"ops"}}, NotAfter: time.Now().Add(expires)}
+		return &x509.Certificate{
+			Raw: fmt.Append(nil, name, expires), Subject: pkix.Name{CommonName: name, Organization: []string{"ops"}}, NotAfter: time.Now().Add(expires),
+		}
 	}
 	if c, err := a.Certificate(cert("robot", time.Hour)); err != nil || c.Subject != "robot" || c.Role("") != Viewer {
 		t.Errorf("the caller is %v, %v", c, err)

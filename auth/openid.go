@@ -24,6 +24,10 @@ func (c Config) openID(i Issuer) (Verifier, error) {
 	return &openID{i, tokens}, nil
 }
 
+// maxSubject is the maximum length of a subject, which functions get in a header. OpenID Connect
+// allows 255 characters, and service accounts of Kubernetes can have some more.
+const maxSubject = 1000
+
 // Verify implements [Verifier].
 func (o *openID) Verify(ctx context.Context, token string) (*Caller, error) {
 	claims, expires, err := o.tokens.Verify(ctx, token)
@@ -35,6 +39,9 @@ func (o *openID) Verify(ctx context.Context, token string) (*Caller, error) {
 	c.Subject, _ = claims[claim].(string)
 	if c.Subject == "" {
 		return nil, fault.New(fault.Unauthenticated, "the token of issuer %s has no text in its claim %s, which is the subject", o.Name, claim)
+	}
+	if len(c.Subject) > maxSubject {
+		return nil, fault.New(fault.Unauthenticated, "the token of issuer %s has a subject of %d bytes, want at most %d", o.Name, len(c.Subject), maxSubject)
 	}
 	// Some issuers let people enter any address, and say so.
 	if verified, there := claims["email_verified"]; claim == "email" && there && verified != true && verified != "true" {

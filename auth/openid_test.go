@@ -41,6 +41,7 @@ func TestOpenID(t *testing.T) {
 	is(i.Sign(t, map[string]any{"groups": []any{1, "admins", nil}}), "[admins], developer")
 	is(i.Sign(t, map[string]any{"sub": "system:serviceaccount:shop:robot"}), "[system:authenticated system:serviceaccounts system:serviceaccounts:shop], none")
 	is(i.Sign(t, map[string]any{"sub": nil}), "no text in its claim sub")
+	is(i.Sign(t, map[string]any{"sub": strings.Repeat("ä", 5000)}), "of 10000 bytes")
 	is(i.Sign(t, map[string]any{"aud": "other"}), `for the audience ["other"], want "`+issuer.Client+`"`)
 	is(i.Sign(t, map[string]any{"aud": []string{"other", issuer.Client}}), "alice of corp")
 	is(i.Sign(t, map[string]any{"aud": ""}), "audience")

@@ -13,8 +13,8 @@ const (
 	verifiedTime = 10 * time.Minute
 )
 
-// verified keeps the callers whose tokens another issuer has signed, by the hashes of the tokens:
-// to check a signature takes longer than all the rest.
+// verified keeps the callers with tokens that another issuer has signed, or with certificates, by the
+// hashes of these: to check a signature takes longer than all the rest.
 type verified struct {
 	mu      sync.RWMutex
 	callers map[[32]byte]judged
@@ -37,7 +37,7 @@ func (v *verified) get(s *state, key [32]byte, now time.Time) *Caller {
 		return nil
 	case known.by == s.number:
 		return known.caller
-	case !s.has(known.caller.source):
+	case known.caller.source != nil && !s.has(known.caller.source):
 		return nil
 	}
 	again := *known.caller

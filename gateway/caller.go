@@ -19,7 +19,8 @@ func (x *exchange) recognize() error {
 	if entrance == nil || x.route.free {
 		return nil
 	}
-	ctx, err := entrance.Recognize(x.ctx.Context, auth.OfRequest(x.r), x.header("Oaas-Chain"))
+	credential := auth.OfRequest(x.r)
+	ctx, err := auth.Recognize(x.ctx.Context, entrance, credential, x.header("Oaas-Chain"), credential == "" && auth.OfOtherPage(x.r))
 	if err != nil {
 		return err
 	}

@@ -394,18 +394,24 @@ func TestForward(t *testing.T) {
 
 // A receiver that never answers costs memory for a bounded number of events, and no time.
 func TestReceiverHangs(t *testing.T) {
-	release := make(chan struct{})
-	server := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { <-release }))
+	asked, release := make(chan struct{}, 1), make(chan struct{})
+	server := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {
+		asked <- struct{}{}
+		<-release
+	}))
 	defer server.Close()
 	defer close(release)
 	cfg := Defaults()
 	cfg.Sink = server.URL
 	l := open(t, cfg)
+	record := func() { l.Record(t.Context(), auth.Event{Caller: "alice", Action: auth.ActionCall}) }
+	record()
+	<-asked
 	for range 2 * waiting {
-		l.Record(t.Context(), auth.Event{Caller: "alice", Action: auth.ActionCall})
+		record()
 	}
-	if full := l.queues[0].full.Load(); full < waiting-together || full > waiting {
-		t.Errorf("%d events found no room, want about %d", full, waiting)
+	if full := l.queues[0].full.Load(); full != waiting {
+		t.Errorf("%d events found no room, want %d", full, waiting)
 	}
 	ctx, stop := context.WithCancel(context.Background())
 	stop()

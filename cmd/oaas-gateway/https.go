@@ -16,6 +16,7 @@ type encrypted struct {
 	Listen      string `json:"listen"`
 	Certificate string `json:"certificate,omitempty"`
 	Key         string `json:"key,omitempty"`
+	ClientCA    string `json:"client_ca,omitempty"`
 }
 
 func (e *encrypted) settings() settings.List {
@@ -23,6 +24,7 @@ func (e *encrypted) settings() settings.List {
 		settings.New((*settings.Port)(&e.Listen), "HTTPS_PORT", "port for all protocols over TLS, if there is a certificate"),
 		settings.New(&e.Certificate, "HTTPS_CERT", "file with the certificate for this port, in PEM format. A renewed one is used for new connections"),
 		settings.New(&e.Key, "HTTPS_KEY", "file with the key of the certificate"),
+		settings.New(&e.ClientCA, "HTTPS_CLIENT_CA", "file with certificate authorities; on a protected platform, a client with a certificate of one of them needs no token"),
 	}
 	for _, f := range list {
 		f.Prefix = gateway.EnvPrefix
@@ -31,8 +33,11 @@ func (e *encrypted) settings() settings.List {
 }
 
 func (e *encrypted) validate() error {
-	if (e.Certificate == "") != (e.Key == "") {
+	switch {
+	case (e.Certificate == "") != (e.Key == ""):
 		return errors.New("HTTPS: want both HTTPS_CERT and HTTPS_KEY")
+	case e.ClientCA != "" && e.Certificate == "":
+		return errors.New("HTTPS_CLIENT_CA: want HTTPS_CERT and HTTPS_KEY too")
 	}
 	return nil
 }
@@ -42,7 +47,7 @@ func (e *encrypted) listen(log *slog.Logger) ([]net.Listener, error) {
 	if e.Certificate == "" {
 		return nil, nil
 	}
-	config, err := pemfile.Server{Certificate: e.Certificate, Key: e.Key, Variable: "HTTPS", Protocols: []string{"h2", "http/1.1"}}.Config(log)
+	config, err := pemfile.Server{Certificate: e.Certificate, Key: e.Key, ClientCA: e.ClientCA, Optional: true, Variable: "HTTPS", Protocols: []string{"h2", "http/1.1"}}.Config(log)
 	if err != nil {
 		return nil, err
 	}

@@ -3,8 +3,10 @@ package main
 import (
 	"context"
 	"crypto/tls"
+	"encoding/json"
 	"errors"
 	"io"
+	"log/slog"
 	"net"
 	"net/http"
 	"os"
@@ -13,9 +15,13 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/health/grpc_health_v1"
+	"google.golang.org/grpc/status"
 
+	"github.com/hpcclab/oaas-go/api/oprc"
+	"github.com/hpcclab/oaas-go/auth"
 	"github.com/hpcclab/oaas-go/gateway/mqtt"
 	"github.com/hpcclab/oaas-go/internal/process"
 	"github.com/hpcclab/oaas-go/test/authority"
@@ -104,6 +110,91 @@ func TestHTTPS(t *testing.T) {
 	renew(other)
 	if get(a, false) == nil || get(other, false) != nil {
 		t.Errorf("the renewed certificate is not used: %v", get(other, false))
+	}
+	stop()
+	if err := <-ended; err != nil {
+		t.Error(err)
+	}
+}
+
+// TestClientCertificates checks that a client certificate is a credential over HTTP and gRPC, which
+// others do not need, and which the pages of other servers cannot use.
+func TestClientCertificates(t *testing.T) {
+	a, dir := authority.New(t), t.TempDir()
+	certificate, key := a.Issue(t, "127.0.0.1")
+	document, err := json.Marshal(auth.Document{Protected: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	file := func(name string) string { return filepath.Join(dir, name) }
+	for name, text := range map[string][]byte{"tls.crt": certificate, "tls.key": key, "ca.crt": a.PEM, "access.json": document} {
+		if err := os.WriteFile(file(name), text, 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	secure, cfg := port.Free(t), newConfig()
+	cfg.Listen, cfg.MQTT.Listen, cfg.DrainDelay = port.Free(t), "127.0.0.1:0", 0
+	cfg.HTTPS = encrypted{Listen: secure, Certificate: file("tls.crt"), Key: file("tls.key"), ClientCA: file("ca.crt")}
+	cfg.Access.File, cfg.Zenoh.Scouting.Multicast.Enabled = file("access.json"), false
+	ctx, stop := context.WithCancel(t.Context())
+	ended := make(chan error, 1)
+	go func() { ended <- connect(ctx, cfg, slog.New(slog.DiscardHandler)) }()
+	own, err := tls.X509KeyPair(certificate, key)
+	if err != nil {
+		t.Fatal(err)
+	}
+	anonymous, known := &tls.Config{RootCAs: a.Pool()}, &tls.Config{RootCAs: a.Pool(), Certificates: []tls.Certificate{own}}
+	get := func(config *tls.Config, two bool, site string) (int, error) {
+		transport := &http.Transport{TLSClientConfig: config.Clone(), Protocols: new(http.Protocols)}
+		transport.Protocols.SetHTTP1(!two)
+		transport.Protocols.SetHTTP2(two)
+		defer transport.CloseIdleConnections()
+		r, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "https://"+secure+"/api/class", nil)
+		if err != nil {
+			return 0, err
+		}
+		r.Header.Set("Sec-Fetch-Site", site)
+		answer, err := (&http.Client{Transport: transport, Timeout: time.Minute}).Do(r)
+		if err != nil {
+			return 0, err
+		}
+		return answer.StatusCode, answer.Body.Close()
+	}
+	for end := time.Now().Add(time.Minute); ; time.Sleep(10 * time.Millisecond) {
+		_, err := get(anonymous, false, "")
+		if err == nil {
+			break
+		}
+		select {
+		case err = <-ended:
+		default:
+			if time.Now().Before(end) {
+				continue
+			}
+		}
+		t.Fatal(err)
+	}
+	for _, two := range []bool{false, true} {
+		for _, c := range []struct {
+			config *tls.Config
+			site   string
+			status int
+		}{{anonymous, "", 401}, {known, "", 200}, {known, "same-origin", 200}, {known, "cross-site", 401}} {
+			if status, err := get(c.config, two, c.site); err != nil || status != c.status {
+				t.Errorf("HTTP/2 %v, certificates %d, site %q: %d, %v, want %d", two, len(c.config.Certificates), c.site, status, err, c.status)
+			}
+		}
+	}
+	// Without a grid, who is known learns that there is none.
+	for config, want := range map[*tls.Config]codes.Code{anonymous: codes.Unauthenticated, known: codes.Unavailable} {
+		conn, err := grpc.NewClient(secure, grpc.WithTransportCredentials(credentials.NewTLS(config)))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := oprc.NewDataServiceClient(conn).Stats(t.Context(), &oprc.StatsRequest{}); status.Code(err) != want {
+			t.Errorf("gRPC, certificates %d: %v, want %s", len(config.Certificates), err, want)
+		}
+		_ = conn.Close()
 	}
 	stop()
 	if err := <-ended; err != nil {

@@ -202,7 +202,7 @@ func (x *exchange) recognize(ctx context.Context) (context.Context, error) {
 	if value := header("authorization"); value != "" {
 		credential = auth.OfHeader(value)
 	}
-	ctx, err := x.entrance.Recognize(ctx, credential, header(message.HeaderChain))
+	ctx, err := auth.Recognize(ctx, x.entrance, credential, header(message.HeaderChain), false)
 	if c := auth.From(ctx); err == nil && !c.Known() && !c.HasRole() {
 		err = x.entrance.Refuse(ctx, fault.New(fault.Unauthenticated, "this platform is protected: send a token in the metadata authorization: Bearer TOKEN; "+
 			"oaas login gets one for you, and oaas token create makes one for a program"))

@@ -7,6 +7,8 @@ import (
 	"net"
 	"sync"
 	"time"
+
+	"github.com/hpcclab/oaas-go/auth"
 )
 
 // Split shares listeners between a gRPC server and an HTTP server. This is more than twice as fast
@@ -122,7 +124,7 @@ func (s *Split) route(conn net.Conn) {
 		to = s.grpc
 	}
 	select {
-	case to.conns <- &resumed{Conn: conn, read: read}:
+	case to.conns <- &resumed{Conn: conn, from: auth.AddrOf(conn), read: read}:
 	case <-s.closing.Done():
 		_ = conn.Close()
 	}
@@ -167,8 +169,12 @@ func (b *branch) Addr() net.Addr { return b.split.listeners[0].Addr() }
 // resumed is a connection that returns the data which sniff has already read first.
 type resumed struct {
 	net.Conn
+	from net.Addr
 	read []byte
 }
+
+// RemoteAddr returns the address of the client, by which package auth knows its certificate.
+func (r *resumed) RemoteAddr() net.Addr { return r.from }
 
 // Read returns the data that sniff read, followed by further data from the connection.
 func (r *resumed) Read(p []byte) (int, error) {

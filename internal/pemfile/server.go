@@ -14,6 +14,8 @@ type Server struct {
 	Certificate, Key string
 	// ClientCA has the authorities of clients, which then need a certificate; "" accepts all.
 	ClientCA string
+	// Optional also accepts clients without a certificate; one that they have is verified.
+	Optional bool
 	// Variable begins the names of the variables with these files, such as HTTPS for HTTPS_CERT.
 	Variable string
 	// Protocols are those that clients can choose (ALPN); none leaves that out.
@@ -90,7 +92,9 @@ func (s *Server) load() (*tls.Config, error) {
 		if config.ClientCAs, err = Pool(s.ClientCA); err != nil {
 			return nil, fmt.Errorf("%s_CLIENT_CA: %w", s.Variable, err)
 		}
-		config.ClientAuth = tls.RequireAndVerifyClientCert
+		if config.ClientAuth = tls.RequireAndVerifyClientCert; s.Optional {
+			config.ClientAuth = tls.VerifyClientCertIfGiven
+		}
 	}
 	return config, nil
 }
