@@ -25,6 +25,9 @@ const (
 	// on requests to stateless functions: id of the call, as Ce-Id may be the caller's
 	HeaderCallID = "Oaas-Id"
 	HeaderClass  = "Oaas-Class" // for stateless functions: the class
+	// on a protected platform: what the client has proved to be, escaped like an attribute
+	HeaderCaller       = "Oaas-Subject"
+	HeaderCallerIssuer = "Oaas-Issuer" // which issuer vouches for that
 	// on requests to stateless functions that are modules, if they are not POST /: such as GET
 	// /?id=7
 	HeaderRequest = "Oaas-Request"
@@ -53,6 +56,9 @@ type Meta struct {
 	Deadline    time.Time // zero if there is no deadline
 	Attempt     int       // starts at 1
 	Depth       int
+	// Subject and Issuer are what the client that makes the call has proved to be; empty if it is no
+	// client, or none that is known.
+	Subject, Issuer string
 }
 
 // Source returns the CloudEvents source of calls to an object.
@@ -79,10 +85,12 @@ func SetHeaders(h http.Header, form Form, c *Call, m *Meta) {
 	}
 	w.set(HeaderAttempt, strconv.Itoa(max(m.Attempt, 1)))
 	w.set(HeaderDepth, strconv.Itoa(m.Depth))
+	w.setIf(HeaderCaller, EscapeAttribute(m.Subject))
+	w.setIf(HeaderCallerIssuer, EscapeAttribute(m.Issuer))
 }
 
 // mostHeaders is the maximum number of headers in a call.
-const mostHeaders = 13
+const mostHeaders = 15
 
 // headerWriter sets headers whose names are already canonical. All values share one slice to save
 // allocations, because every call has about a dozen headers.
@@ -117,6 +125,8 @@ func ReadMeta(h http.Header) (Meta, error) {
 		Tracestate:  h.Get(HeaderTracestate),
 		Chain:       h.Get(HeaderChain),
 	}
+	m.Subject, _ = UnescapeAttribute(h.Get(HeaderCaller))
+	m.Issuer, _ = UnescapeAttribute(h.Get(HeaderCallerIssuer))
 	if text := h.Get(HeaderDeadline); text != "" {
 		deadline, err := time.Parse(time.RFC3339, text)
 		if err != nil {

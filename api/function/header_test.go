@@ -12,6 +12,7 @@ import (
 func TestSetHeaders(t *testing.T) {
 	full := Meta{
 		ID: "1", Traceparent: "00-1", Tracestate: "a=b", Chain: "a.b/0/x/m@1", Deadline: time.UnixMilli(1_700_000_000_000), Attempt: 2, Depth: 3,
+		Subject: "Zoë", Issuer: "company",
 	}
 	for name, meta := range map[string]Meta{"full": full, "empty": {}} {
 		h := http.Header{"Traceparent": {"old"}, "Accept": {"old", "older"}}
@@ -28,6 +29,9 @@ func TestSetHeaders(t *testing.T) {
 		}
 		if _, ok := h[HeaderID]; !ok || (name == "full") != (len(h) == mostHeaders) {
 			t.Errorf("%s: %d headers: %v", name, len(h), h)
+		}
+		if read, err := ReadMeta(h); err != nil || read.Subject != meta.Subject || read.Issuer != meta.Issuer {
+			t.Errorf("%s: read %+v, %v", name, read, err)
 		}
 		for key := range again {
 			h.Add(key, "more")

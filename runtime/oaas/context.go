@@ -54,6 +54,13 @@ func (c Context) Version() uint64 { return c.run.call.Version }
 // Caller returns the identity of the caller, or "" if it is unknown.
 func (c Context) Caller() string { return c.run.call.Caller }
 
+// Subject returns which client makes the call, as in caller.subject of rules: what it has proved to be.
+// It is "" if the caller is a method, a trigger or a timer, and on an open platform.
+func (c Context) Subject() string { return c.run.meta.Subject }
+
+// Issuer returns who vouches for the subject, as in caller.issuer of rules.
+func (c Context) Issuer() string { return c.run.meta.Issuer }
+
 // Attempt returns the number of this attempt, starting at 1.
 func (c Context) Attempt() int { return c.run.meta.Attempt }
 

@@ -113,6 +113,10 @@ export class Call {
   version = 0;
   /** "external", "trigger", or the method that calls; empty if unknown. */
   caller = "";
+  /** Which client calls, proved, as in caller.subject of rules; empty for others. */
+  subject = "";
+  /** Who vouches for the subject. */
+  issuer = "";
   /** @type {Record<string, string>} */
   options = {};
   /** What the caller sent: JSON, else text, else a Buffer. @type {any} */
@@ -820,6 +824,8 @@ function meta(headers) {
     id: String(headers["oaas-id"] ?? headers["ce-id"] ?? ""),
     attempt: Number(headers["oaas-attempt"] ?? 1),
     depth: Number(headers["oaas-depth"] ?? 0),
+    subject: unescape(String(headers["oaas-subject"] ?? "")),
+    issuer: unescape(String(headers["oaas-issuer"] ?? "")),
     deadline,
   };
 }

@@ -166,6 +166,8 @@ class Call(Generic[State]):
     exists: bool = False  # whether the object was there before this call
     version: int = 0  # of the object before this call
     caller: str = ""  # "external", "trigger", or the method that calls; empty if unknown
+    subject: str = ""  # which client calls, proved, as in caller.subject of rules; empty for others
+    issuer: str = ""  # who vouches for the subject
     options: Mapping[str, str] = {}
     payload: bytes = b""  # the input as it came
     content_type: str = ""  # of the payload
@@ -688,6 +690,8 @@ def _call(request: Request) -> Call[Any]:
         "id": headers.get("oaas-id") or headers.get("ce-id", ""),
         "attempt": int(headers.get("oaas-attempt", 1)),
         "depth": int(headers.get("oaas-depth", 0)),
+        "subject": unquote(headers.get("oaas-subject", "")),
+        "issuer": unquote(headers.get("oaas-issuer", "")),
         "deadline": _deadline(headers),
         "_headers": headers,
     }

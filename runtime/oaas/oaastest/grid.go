@@ -69,11 +69,20 @@ func New(t testing.TB, parts ...oaas.Part) *Grid {
 // accepts, nil for none, or []byte for unencoded bytes. out points to the variable for the result,
 // or is nil to ignore it. If the method fails, the error is an [*oaas.Error].
 func (g *Grid) Call(ref oaas.Ref, method string, in, out any) error {
+	return g.CallAs("", ref, method, in, out)
+}
+
+// CallAs is like Call for a client that has proved to be subject, at the issuer "test".
+func (g *Grid) CallAs(subject string, ref oaas.Ref, method string, in, out any) error {
 	payload, contentType, err := encode(in)
 	if err != nil {
 		return fmt.Errorf("encode the input of %s: %w", method, err)
 	}
-	reply, err := g.run(ref, method, payload, contentType, &function.Meta{})
+	meta := &function.Meta{Subject: subject}
+	if subject != "" {
+		meta.Issuer = "test"
+	}
+	reply, err := g.run(ref, method, payload, contentType, meta)
 	if err != nil || out == nil {
 		return err
 	}

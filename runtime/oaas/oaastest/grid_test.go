@@ -266,3 +266,23 @@ func TestGrid(t *testing.T) {
 		}
 	}
 }
+
+// TestCallAs checks that only the method that a client calls sees the client, and not those that it
+// calls.
+func TestCallAs(t *testing.T) {
+	type door struct{}
+	who := func(_ *door, ctx oaas.Context, _ struct{}) (string, error) {
+		return ctx.Subject() + " of " + ctx.Issuer(), nil
+	}
+	grid := oaastest.New(t, oaas.Class("home.door", oaas.Method("who", who), oaas.Method("next", func(_ *door, ctx oaas.Context, _ struct{}) (string, error) {
+		var seen string
+		err := ctx.Call(oaas.Object("home.door", "other"), "who", nil, &seen)
+		return seen, err
+	})))
+	for method, want := range map[string]string{"who": "ann of test", "next": " of "} {
+		var got string
+		if err := grid.CallAs("ann", oaas.Object("home.door", "front"), method, nil, &got); err != nil || got != want {
+			t.Errorf("%s returns %q, %v; want %q", method, got, err, want)
+		}
+	}
+}

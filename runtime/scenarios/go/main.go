@@ -231,7 +231,7 @@ func see(ctx oaas.Context, input oaas.Payload, names []json.RawMessage) (any, er
 	all := map[string]any{
 		"class": self.Class, "object": self.Object, "partition": json.Number(self.Partition), "method": ctx.Method(),
 		"version": ctx.Version(), "exists": ctx.Exists(), "id": ctx.ID(), "attempt": ctx.Attempt(), "depth": ctx.Depth(),
-		"caller": ctx.Caller(), "input": value(input.Data), "type": input.ContentType, "in_time": 0 < left && left <= time.Minute,
+		"caller": ctx.Caller(), "subject": ctx.Subject(), "issuer": ctx.Issuer(), "input": value(input.Data), "type": input.ContentType, "in_time": 0 < left && left <= time.Minute,
 	}
 	shown := map[string]any{}
 	for _, word := range names {
