@@ -121,7 +121,7 @@ generate: ## update the generated code and docs/settings.md
 	$(GO) run ./manifests/helm/gen
 	$(MAKE) --no-print-directory build
 	awk '1; /make generate/ {exit}' docs/settings.md > bin/settings.md
-	for p in "oaas dev" oaas-gateway oaas-odgm oaas-pm oaas-crm oaas-router; do bin/$$p --settings >> bin/settings.md || exit; done
+	for p in "oaas dev" oaas-gateway oaas-odgm "oaas-odgm tls-proxy" oaas-pm oaas-crm oaas-router; do bin/$$p --settings >> bin/settings.md || exit; done
 	mv bin/settings.md docs/settings.md
 
 clean: ## remove what was built

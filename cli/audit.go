@@ -15,8 +15,8 @@ func (a *app) audit() *cobra.Command {
 	var refused, follow bool
 	cmd := &cobra.Command{
 		Use: "audit", Short: "Show who did what on the platform, or was refused",
-		Long: `Show who called methods, wrote objects, deployed packages and changed rights, and who was refused, with the reason. Values and
-reads are not part of the log. It needs the role operator.`,
+		Long: `Show who called methods, wrote objects, deployed packages and changed rights, and who was refused, with the reason. Values are
+not part of the log, and reads only of classes with audit_reads. It needs the role operator.`,
 		Example: `  oaas audit
   oaas audit --refused --since 24h
   oaas audit --follow -o json`,

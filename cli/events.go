@@ -2,6 +2,7 @@ package cli
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"maps"
@@ -12,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/hpcclab/oaas-go/cli/client"
+	"github.com/hpcclab/oaas-go/odgm/activity"
 )
 
 // errEnough ends a stream after the requested number of events.
@@ -20,41 +22,50 @@ var errEnough = errors.New("enough")
 func (a *app) events() *cobra.Command {
 	var w client.Watch
 	var limit int
+	ofClass := []string{"partition", "from", "entry", "action", "method", "where"}
 	cmd := &cobra.Command{
-		Use: "events CLASS [OBJECT]", Short: "Watch the changes of a class or an object",
-		Long: `Watch the changes of a class or an object, from now on or from a position, until it is interrupted.
+		Use: "events [CLASS] [OBJECT]", Short: "Watch the platform, or the changes of a class or an object",
+		Long: `Watch what happens until it is interrupted.
 
-Each line is one commit: the object and its version, its entries that were created (+), updated (~) and deleted (-),
-and the method that did it. With -o json each line has a position, with which --from goes on after it. A lost connection
-is reported on stderr and restored, and continues after the last change. Changes that have expired meanwhile are reported on stderr.
+Without a class, it shows the last calls, triggers and errors of the whole platform, and then those that follow. All that a call
+has caused has the same trace, which -o json shows. On a protected platform, this needs the role developer for all packages.
+
+With a class, it shows the changes of its objects, or of one object, from now on or from a position. Each line is one commit: the
+object and its version, its entries that were created (+), updated (~) and deleted (-), and the method that did it. With -o json
+each line has a position, with which --from goes on after it. Changes that have expired meanwhile are reported on stderr.
+
+A lost connection is reported on stderr and restored, and the command continues after the last line.
 
 With --where, it shows the objects for which a condition over their entries holds: first those that match, then those that enter,
 change and leave, with the entries that the condition names.`,
-		Example: `  oaas events shop.cart
+		Example: `  oaas events
+  oaas events shop.cart
   oaas events shop.cart alice --entry total --entry 'item:*'
   oaas events shop.cart --from earliest --limit 10 -o json
   oaas events shop.cart --method checkout --action error
   oaas events iot.thermostat --where 'temperature > 30 && online'`,
-		Args: takes("CLASS", "OBJECT?"), ValidArgsFunction: a.complete(classes, objects),
+		Args: takes("CLASS?", "OBJECT?"), ValidArgsFunction: a.complete(classes, objects),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if cmd.Flags().Changed("where") && strings.TrimSpace(w.Where) == "" {
 				return &usageError{cmd, errors.New("--where is empty: want a condition, such as 'temperature > 30'")}
-			}
-			if w.Class = args[0]; len(args) > 1 {
-				w.Object = args[1]
 			}
 			c, err := a.stream()
 			if err != nil {
 				return err
 			}
 			defer c.Close()
-			w.OnConnection = func(lost error) {
-				if lost != nil {
-					fmt.Fprintln(a.Err, "… the connection to the platform is lost; trying again")
-					return
+			if len(args) == 0 {
+				for _, name := range ofClass {
+					if cmd.Flags().Changed(name) {
+						return &usageError{cmd, fmt.Errorf("--%s needs a CLASS", name)}
+					}
 				}
-				fmt.Fprintln(a.Err, "… connected again")
+				return a.happenings(cmd.Context(), c, limit)
 			}
+			if w.Class = args[0]; len(args) > 1 {
+				w.Object = args[1]
+			}
+			w.OnConnection = a.tellConnection
 			seen, entered := 0, matching{}
 			err = c.Events(cmd.Context(), w, func(ev *client.Event) error {
 				if w.From == "" && !entered.news(ev) {
@@ -84,9 +95,40 @@ change and leave, with the entries that the condition names.`,
 	flags.StringSliceVar(&w.Actions, "action", nil, "only create, update, delete, complete or error")
 	flags.StringSliceVar(&w.Methods, "method", nil, "only calls of this method, or of those with a prefix that ends with *")
 	flags.StringVar(&w.Where, "where", "", "only objects for which this condition holds, such as 'temperature > 30'")
-	flags.IntVarP(&limit, "limit", "n", 0, "stop after this number of changes; 0 means never")
-	perRequest(cmd, "partition", "from", "entry", "action", "method", "where", "limit")
+	flags.IntVarP(&limit, "limit", "n", 0, "stop after this number of lines; 0 means never")
+	perRequest(cmd, append(ofClass, "limit")...)
 	return cmd
+}
+
+// tellConnection reports that the connection of a stream was lost, or with nil that there is one again.
+func (a *app) tellConnection(lost error) {
+	if lost != nil {
+		fmt.Fprintln(a.Err, "… the connection to the platform is lost; trying again")
+		return
+	}
+	fmt.Fprintln(a.Err, "… connected again")
+}
+
+// happenings shows what happens on the whole platform, as the terminal of `oaas dev` does, up to a number
+// of activities or, if the limit is 0, until ctx is done.
+func (a *app) happenings(ctx context.Context, c *client.Client, limit int) error {
+	screen, seen := a.screen(true), 0
+	err := c.Follow(ctx, a.tellConnection, func(what activity.Activity) error {
+		if err := a.line(what, func() { screen.Show(what) }); err != nil {
+			return err
+		}
+		if seen++; seen == limit {
+			return errEnough
+		}
+		return nil
+	})
+	switch {
+	case errors.Is(err, errEnough):
+		return nil
+	case client.IsNotFound(err):
+		return &hinted{errors.New("this platform does not report all that happens"), "watch the changes of a class: oaas events CLASS"}
+	}
+	return err
 }
 
 // matching has the objects that match a live query. After a lost connection, the platform names all

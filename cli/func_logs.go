@@ -2,12 +2,15 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/hpcclab/oaas-go/api/opackage"
 	"github.com/hpcclab/oaas-go/dev/control"
+	"github.com/hpcclab/oaas-go/internal/kube"
 )
 
 // logFlags select the lines to print, and the cluster to read them from.
@@ -28,10 +31,10 @@ func (a *app) funcLogs() *cobra.Command {
 		Use: "logs NAME", Short: "Show the output of a function", Aliases: []string{"log"},
 		Long: `Show what a function wrote to stdout and stderr. The lines go to stdout; -o json gives one JSON document a line.
 
-On a cluster they come from Kubernetes, with the account of the kubeconfig, which may read pods/log in the namespace. NAME may there be a
-function, a class or a package too. The lines of several pods are put in order, each with its class and the end of its pod's name before
-it; what a container wrote before it crashed comes first. Kubernetes keeps no lines of pods that are gone: of a function that is scaled to
-zero there are none.`,
+On a cluster they come from Kubernetes, with the account of the kubeconfig, which may read pods/log in the namespace. Without a kubeconfig,
+the Package Manager reads them for developers of the package. With one, NAME may be a class or a package too. The lines of several pods are
+put in order, each with its class and the end of its pod's name before it; what a container wrote before it crashed comes first. Kubernetes
+keeps no lines of pods that are gone: of a function that is scaled to zero there are none.`,
 		Example: `  oaas func logs shop-fn
   oaas func logs shop-fn -f --tail 10
   oaas func logs shop-fn --since 10m
@@ -47,12 +50,17 @@ zero there are none.`,
 				return err
 			}
 			if !dev {
-				return a.clusterLogs(cmd.Context(), args[0], &f)
+				err := a.clusterLogs(cmd.Context(), args[0], &f)
+				if errors.Is(err, kube.ErrNoConfig) {
+					err = a.platformLogs(cmd.Context(), control.OutputPath, args[0], &f)
+					return orHint(err, "list the functions with: oaas func list; or select the cluster with --kubeconfig FILE")
+				}
+				return err
 			}
 			if err := a.forClusters(cmd, clusterLogs, "has no pods"); err != nil {
 				return err
 			}
-			return a.devLogs(cmd.Context(), args[0], &f)
+			return orHint(a.platformLogs(cmd.Context(), control.FunctionsPath, args[0], &f), "list the functions with: oaas func list")
 		},
 	}
 	cmd.Flags().BoolVarP(&f.follow, "follow", "f", false, "continue with new lines")
@@ -75,9 +83,9 @@ func (a *app) logsOfDev(cmd *cobra.Command) (bool, error) {
 	return a.isDev(cmd.Context())
 }
 
-// devLogs prints the log of a function on oaas dev.
-func (a *app) devLogs(ctx context.Context, name string, f *logFlags) error {
-	c, err := a.stream()
+// platformLogs prints the log of a function that oaas dev or a Package Manager has below a path.
+func (a *app) platformLogs(ctx context.Context, below, name string, f *logFlags) error {
+	c, err := a.connect(true)
 	if err != nil {
 		return err
 	}
@@ -86,13 +94,12 @@ func (a *app) devLogs(ctx context.Context, name string, f *logFlags) error {
 	if f.since > 0 {
 		oldest = time.Now().Add(-f.since)
 	}
-	err = c.Logs(ctx, name, f.follow, f.tail, func(l control.LogLine) error {
-		if l.Time.Before(oldest) {
+	return c.Logs(ctx, below, name, f.follow, f.tail, func(l control.LogLine) error {
+		if _, class, _ := opackage.SplitClassName(l.Class); l.Time.Before(oldest) || f.class != "" && f.class != class && f.class != l.Class {
 			return nil
 		}
-		return a.logLine(l, "")
+		return a.logLine(l, prefixOf(&l, l.Pod != ""))
 	})
-	return orHint(err, "list the functions with: oaas func list")
 }
 
 // logLine prints a line after a prefix that names its origin.

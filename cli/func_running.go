@@ -189,6 +189,7 @@ func stand(v *control.Run, f *control.Function, s *pm.RuntimeStatus) {
 	for i := range s.Functions {
 		if s.Functions[i].FunctionKey == f.Key {
 			standOf(v, &s.Functions[i], failed)
+			f.ColdStarts += int(s.Functions[i].ColdStarts)
 		}
 	}
 	if f.Runtime == "url" {

@@ -2,10 +2,8 @@ package cli
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -13,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/hpcclab/oaas-go/api/fault"
 	"github.com/hpcclab/oaas-go/cli/client"
 )
 
@@ -353,21 +352,13 @@ func viewOfCall(inv *client.Invocation) resultView {
 	return view
 }
 
-// functionSaid matches the message of a call that its function has failed, with a JSON error. Of a
-// long one, only the beginning is kept.
-var functionSaid = regexp.MustCompile(`^function \S+, method \S+: responded (\d+) [^:]*: \{"error":\{(?:"code":"\w*",)?"message":("(?:[^"\\]|\\.)*)("?)`)
-
 // reasonOf returns why a call has failed, like the error of one that is waited for.
 func reasonOf(message string) string {
-	var text string
-	said := functionSaid.FindStringSubmatch(message)
-	if said == nil || json.Unmarshal([]byte(said[2]+`"`), &text) != nil {
+	before, status, text := fault.FunctionSaid(message)
+	if before != "" || status == "" {
 		return message
 	}
-	if said[3] == "" {
-		text += "…"
-	}
-	return fmt.Sprintf("the function answered %s: %s", said[1], text)
+	return fmt.Sprintf("the function answered %s: %s", status, text)
 }
 
 // printResult prints a call. It returns an error if the call failed or was cancelled.

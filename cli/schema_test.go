@@ -91,7 +91,7 @@ func (s *schemas) check(t *testing.T, args []string, done outcome) {
 // noScenario lists the commands without output in the scenarios: streams, the version of this
 // build, commands that need a cluster, and those that TestIssuers, TestCanI and TestGrid run.
 var noScenario = []string{
-	"oaas func logs", "oaas events", "oaas audit", "oaas version", "oaas install", "oaas upgrade", "oaas uninstall", "oaas func rollback",
+	"oaas func logs", "oaas audit", "oaas version", "oaas install", "oaas upgrade", "oaas uninstall", "oaas func rollback",
 	"oaas rule drop", "oaas auth can-i", "oaas auth issuer add", "oaas auth issuer remove",
 	"oaas grid status", "oaas grid move", "oaas grid drain", "oaas grid kill", "oaas grid start", "oaas grid recover",
 }

@@ -18,9 +18,9 @@ import (
 	"github.com/hpcclab/oaas-go/auth"
 	"github.com/hpcclab/oaas-go/auth/audit"
 	"github.com/hpcclab/oaas-go/auth/guard"
-	"github.com/hpcclab/oaas-go/dev/control"
 	"github.com/hpcclab/oaas-go/dev/project"
 	"github.com/hpcclab/oaas-go/gateway"
+	"github.com/hpcclab/oaas-go/odgm/activity"
 	"github.com/hpcclab/oaas-go/pm"
 )
 
@@ -131,7 +131,7 @@ func (p *platform) accessNotes(token string, l net.Addr) []string {
 // warnOpen warns if everybody who reaches the platform from another machine may do everything.
 func (p *platform) warnOpen(l net.Addr) {
 	if !isLocal(l) && p.manager.Access().Open() {
-		p.problem(control.Activity{
+		p.problem(activity.Activity{
 			Message: "everybody who reaches " + addressFor(l) + " can read and change all objects", Hint: "protect the platform with: oaas auth protect",
 		})
 	}
@@ -146,12 +146,16 @@ func addressFor(l net.Addr) string {
 	return urlOf(l)
 }
 
-// sending refuses callers who may not send events.
+// sending refuses callers who may not send events, and records who sends them.
 func (p *platform) sending(next http.HandlerFunc) http.Handler {
-	limited := p.having(auth.Invoker, next)
+	send := func(w http.ResponseWriter, r *http.Request) {
+		p.record(r.Context(), auth.Event{Action: auth.ActionSend, Target: strings.TrimPrefix(r.URL.Path, "/"), Method: r.Method, Allowed: true})
+		next(w, r)
+	}
+	limited := p.having(auth.Invoker, http.HandlerFunc(send))
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if p.manager.Access().OpenEvents() {
-			next(w, r)
+			send(w, r)
 			return
 		}
 		limited.ServeHTTP(w, r)
@@ -184,8 +188,11 @@ func (p *platform) admitting(role auth.Role, next http.Handler, has func(*auth.C
 		}
 		err := pm.Refusal(c, role, "")
 		action := auth.ActionDeploy
-		if r.Method == http.MethodGet {
+		switch {
+		case r.Method == http.MethodGet:
 			action = auth.ActionRead
+		case role == auth.Invoker:
+			action = auth.ActionSend
 		}
 		p.audit.Record(r.Context(), auth.Event{Action: action, Target: strings.TrimPrefix(r.URL.Path, "/"), Method: r.Method, Reason: err.Error()})
 		refuse(w, err)

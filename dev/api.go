@@ -20,10 +20,10 @@ import (
 	"github.com/hpcclab/oaas-go/dev/project"
 	"github.com/hpcclab/oaas-go/gateway/mqtt"
 	"github.com/hpcclab/oaas-go/internal/mux"
+	"github.com/hpcclab/oaas-go/odgm/activity"
 	"github.com/hpcclab/oaas-go/pm"
 	"github.com/hpcclab/oaas-go/rule"
 	"github.com/hpcclab/oaas-go/runtime/builder"
-	"github.com/hpcclab/oaas-go/runtime/runner"
 )
 
 // maxControlBody is the maximum size of the body of a control request.
@@ -67,7 +67,7 @@ func (p *platform) routes(handle func(method, path string, h http.Handler)) {
 		method, path string
 		serve        http.HandlerFunc
 	}{
-		{auth.Developer, http.MethodGet, control.ActivityPath, p.getActivity},
+		{auth.Developer, http.MethodGet, activity.Path, p.getActivity},
 		{auth.Operator, http.MethodGet, backup.SavePath, p.copies((*backup.Server).Save)},
 		{auth.Operator, http.MethodPost, backup.RestorePath, p.copies((*backup.Server).Restore)},
 		{auth.Viewer, http.MethodGet, control.MembersPath, p.getMembers},
@@ -179,18 +179,18 @@ func (p *platform) postProject(w http.ResponseWriter, r *http.Request) {
 	// A project with a mistake is watched too, because it is mended next.
 	if watched || !interrupted && fault.CodeOf(err) != fault.NotFound {
 		if err := p.watch(dir); err != nil {
-			p.problem(control.Activity{Message: err.Error(), Hint: "changes are not detected; deploy them with oaas func deploy"})
+			p.problem(activity.Activity{Message: err.Error(), Hint: "changes are not detected; deploy them with oaas func deploy"})
 		}
 	}
 	if err != nil {
 		message := controlError(err)
-		p.problem(control.Activity{Message: message.Message, Hint: hint})
+		p.problem(activity.Activity{Message: message.Message, Hint: hint})
 		lines.write(control.Progress{Error: &message})
 		return
 	}
 	p.deployed(r, d.Package.Name)
 	took := time.Since(begun)
-	p.activity.add(control.Activity{Kind: control.KindReload, Package: d.Package.Name, Message: "deployed from " + d.Dir, Millis: millis(took)})
+	p.activity.Add(activity.Activity{Kind: activity.KindReload, Package: d.Package.Name, Message: "deployed from " + d.Dir, Millis: activity.Millis(took)})
 	lines.write(control.Progress{Step: control.StepReady, Millis: took.Milliseconds()})
 	done := control.Progress{Done: true, Package: d.Package.Name, Classes: classNames(d.classes), Millis: took.Milliseconds()}
 	for i := range d.Package.Functions {
@@ -247,8 +247,7 @@ func (p *platform) getLogs(w http.ResponseWriter, r *http.Request) {
 		tail = n
 	}
 	name := r.PathValue("name")
-	_, isModule := p.modules.Function(name)
-	if _, ok := p.runner.Function(name); !ok && !isModule {
+	if !p.runs(name) {
 		refuse(w, fault.New(fault.NotFound, "there is no function %q", name))
 		return
 	}
@@ -262,34 +261,22 @@ func (p *platform) getLogs(w http.ResponseWriter, r *http.Request) {
 		refuse(w, err)
 		return
 	}
-	if isModule {
-		lines := newLines(w)
-		p.readModuleLog(r.Context(), name, follow, tail, func(l control.LogLine) { lines.write(l) })
-		return
-	}
-	ctx, stop := context.WithCancel(r.Context())
-	defer stop()
-	defer context.AfterFunc(p.stopping, stop)()
 	lines := newLines(w)
-	// Logs returns when the client disconnects or the function is removed. Neither is an error.
-	_ = p.runner.Logs(ctx, name, follow, tail, func(l runner.LogLine) {
-		lines.write(control.LogLine{
-			Time: l.Time, Function: l.Function, Revision: l.Revision, PID: l.PID, Stream: l.Stream, Text: l.Text, Missed: l.Missed,
-		})
-	})
+	p.readLog(r.Context(), name, follow, tail, func(l control.LogLine) { lines.write(l) })
 }
 
 func (p *platform) getActivity(w http.ResponseWriter, r *http.Request) {
 	lines := newLines(w)
+	last := uint64(0)
+	for _, a := range p.activity.Past() {
+		lines.write(a)
+		last = a.Seq
+	}
 	if r.URL.Query().Get("follow") != "true" {
-		past, _ := p.activity.since(0)
-		for _, a := range past {
-			lines.write(a)
-		}
 		return
 	}
 	// follow returns when the client disconnects or the platform stops.
-	_ = p.activity.follow(r.Context(), p.stopping.Done(), 0, func(a control.Activity) error {
+	_ = p.activity.Follow(r.Context(), p.stopping.Done(), last, func(a activity.Activity) error {
 		lines.write(a)
 		return nil
 	})

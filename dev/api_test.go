@@ -8,6 +8,7 @@ import (
 
 	"github.com/hpcclab/oaas-go/api/opackage"
 	"github.com/hpcclab/oaas-go/dev/control"
+	"github.com/hpcclab/oaas-go/odgm/activity"
 	"github.com/hpcclab/oaas-go/pm"
 )
 
@@ -27,7 +28,7 @@ func TestControlIsForThisMachine(t *testing.T) {
 		{"a web page of this machine", "POST", control.ProjectsPath, body, map[string]string{"Origin": "http://localhost:3000"}, http.StatusForbidden},
 		{"a page without origin", "GET", control.ProjectsPath, "", map[string]string{"Sec-Fetch-Site": "cross-site"}, http.StatusForbidden},
 		{"another name of this machine", "POST", control.ProjectsPath, body, map[string]string{"Host": "evil.example"}, http.StatusForbidden},
-		{"another name, reading", "GET", control.ActivityPath, "", map[string]string{"Host": "evil.example:8080"}, http.StatusForbidden},
+		{"another name, reading", "GET", activity.Path, "", map[string]string{"Host": "evil.example:8080"}, http.StatusForbidden},
 		{"a form", "POST", control.ProjectsPath, body, map[string]string{"Content-Type": "text/plain"}, http.StatusUnsupportedMediaType},
 		{"a web page deletes", "DELETE", control.ProjectsPath + "/shop", "", map[string]string{"Origin": "null"}, http.StatusForbidden},
 		{"the console at another port", "GET", control.StatusPath, "", map[string]string{"Host": "localhost:1234", "Origin": "http://localhost:1235"}, http.StatusForbidden},

@@ -18,6 +18,7 @@ import (
 	"github.com/hpcclab/oaas-go/dev/control"
 	"github.com/hpcclab/oaas-go/dev/project"
 	"github.com/hpcclab/oaas-go/odgm"
+	"github.com/hpcclab/oaas-go/odgm/activity"
 	"github.com/hpcclab/oaas-go/odgm/call"
 	"github.com/hpcclab/oaas-go/odgm/deploy"
 	"github.com/hpcclab/oaas-go/pm"
@@ -376,7 +377,7 @@ func (p *platform) discard(ctx context.Context, functions []upcoming) {
 			continue
 		}
 		if err := f.discard(ctx); err != nil {
-			p.problem(control.Activity{Function: f.slot.name, Message: "stop functions that are not needed: " + err.Error()})
+			p.problem(activity.Activity{Function: f.slot.name, Message: "stop functions that are not needed: " + err.Error()})
 		}
 	}
 }
@@ -416,7 +417,7 @@ func (p *platform) activate(ctx context.Context, d, old *deployment, functions [
 		for _, f := range functions {
 			target, err := f.serve()
 			if err != nil { // the platform is stopping
-				p.problem(control.Activity{Function: f.slot.name, Message: err.Error()})
+				p.problem(activity.Activity{Function: f.slot.name, Message: err.Error()})
 				continue
 			}
 			f.slot.fill(target)
@@ -471,7 +472,7 @@ func (p *platform) retire(ctx context.Context, d, old *deployment) {
 		p.unwatch(old.Dir)
 	}
 	if err := errors.Join(errs...); err != nil {
-		p.problem(control.Activity{Package: d.Package.Name, Message: fmt.Sprintf("delete what is no longer in the package: %v", err)})
+		p.problem(activity.Activity{Package: d.Package.Name, Message: fmt.Sprintf("delete what is no longer in the package: %v", err)})
 	}
 }
 
@@ -484,7 +485,7 @@ func classNames(classes []odgm.Class) []string {
 }
 
 // problem records an activity that needs attention.
-func (p *platform) problem(a control.Activity) {
-	a.Kind = control.KindError
-	p.activity.add(a)
+func (p *platform) problem(a activity.Activity) {
+	a.Kind = activity.KindError
+	p.activity.Add(a)
 }

@@ -24,7 +24,6 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
-	"github.com/prometheus/client_golang/prometheus/collectors"
 	"google.golang.org/grpc"
 
 	"github.com/hpcclab/oaas-go/api/fault"
@@ -34,6 +33,7 @@ import (
 	"github.com/hpcclab/oaas-go/gateway"
 	"github.com/hpcclab/oaas-go/gateway/rpc"
 	"github.com/hpcclab/oaas-go/internal/plain"
+	"github.com/hpcclab/oaas-go/odgm/activity"
 	"github.com/hpcclab/oaas-go/runtime/builder"
 )
 
@@ -143,7 +143,9 @@ func Run(ctx context.Context, cfg Config) error {
 		vars.gateway.CORSOrigins = strings.Split(origins, ",")
 	}
 	registry := prometheus.NewRegistry()
-	registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+	// The default registry has the metrics of Go and of the process. The package that makes them links
+	// database/sql.
+	registry.MustRegister(prometheus.DefaultRegisterer.(prometheus.Collector)) //nolint:forcetypeassert // a *Registry
 	p, err := openPlatform(ctx, cfg, vars, dataDir, urlOf(listener.Addr()), registry)
 	if err != nil {
 		return err
@@ -196,13 +198,13 @@ func (p *platform) serve(ctx context.Context, l net.Listener, registry *promethe
 	}
 	side.Go(func() {
 		if err := p.devices.serve(); err != nil {
-			p.problem(control.Activity{Message: err.Error()})
+			p.problem(activity.Activity{Message: err.Error()})
 		}
 	})
 	p.warnOpen(l.Addr())
 	forget, err := p.tellPlace()
 	if err != nil {
-		p.problem(control.Activity{Message: err.Error(), Hint: "set OAAS_TOKEN to it"})
+		p.problem(activity.Activity{Message: err.Error(), Hint: "set OAAS_TOKEN to it"})
 	}
 	defer forget()
 	p.cfg.OnReady(p.status())
@@ -237,7 +239,7 @@ func (p *platform) deployFolders(folders []string) {
 			continue // restored, which already checks for changes
 		}
 		if err := p.watch(dir); err != nil {
-			p.problem(control.Activity{Message: err.Error(), Hint: "changes are not noticed; deploy them with: oaas func deploy " + plain.ShellWord(dir)})
+			p.problem(activity.Activity{Message: err.Error(), Hint: "changes are not noticed; deploy them with: oaas func deploy " + plain.ShellWord(dir)})
 			p.work.Go(func() { _ = p.reload(p.stopping, dir, nil) })
 		}
 	}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/hpcclab/oaas-go/cli/client"
 	"github.com/hpcclab/oaas-go/dev/control"
+	"github.com/hpcclab/oaas-go/odgm/activity"
 )
 
 func TestTemplates(t *testing.T) {
@@ -32,7 +33,7 @@ func TestTemplates(t *testing.T) {
 			}
 			r.eventually("the trigger's effect", func() bool { return r.entry("shop.audit", "a", "changes") == "1" })
 			// The activity is recorded after the trigger has taken effect.
-			r.eventually("the trigger is told", func() bool { return r.happened(control.KindTrigger, "oaas.entry.created of shop.counter/a count") })
+			r.eventually("the trigger is told", func() bool { return r.happened(activity.KindTrigger, "oaas.entry.created of shop.counter/a count") })
 		})
 	}
 }
@@ -74,7 +75,7 @@ if (import.meta.url ===`},
 func TestHotReload(t *testing.T) {
 	dir := fromTemplate(t, "python")
 	r := open(t, t.TempDir(), dir)
-	r.eventually("first deployment", func() bool { return r.happened(control.KindReload, "deployed from") })
+	r.eventually("first deployment", func() bool { return r.happened(activity.KindReload, "deployed from") })
 	r.mustCall("shop.counter", "a", "add", `{"by":2}`, `{"count":2}`)
 
 	main := filepath.Join(dir, "main.py")
@@ -83,14 +84,14 @@ func TestHotReload(t *testing.T) {
 		t.Fatal(err)
 	}
 	write(t, main, string(good)+"\ndef broken(:\n")
-	r.eventually("the build error", func() bool { return r.happened(control.KindError, "SyntaxError") })
+	r.eventually("the build error", func() bool { return r.happened(activity.KindError, "SyntaxError") })
 	r.mustCall("shop.counter", "a", "add", `{"by":1}`, `{"count":3}`)
 	if p := projects(t, r); !strings.Contains(p[0].Error, "SyntaxError") {
 		t.Errorf("the project does not tell its error: %+v", p[0])
 	}
 
 	write(t, main, "import sys\nsys.exit(3)  # it does not start\n"+string(good))
-	r.eventually("the start error", func() bool { return r.happened(control.KindError, "exit status 3") })
+	r.eventually("the start error", func() bool { return r.happened(activity.KindError, "exit status 3") })
 	r.mustCall("shop.counter", "a", "add", `{"by":1}`, `{"count":4}`)
 
 	write(t, main, string(good))
@@ -102,7 +103,7 @@ func TestHotReload(t *testing.T) {
 	}
 
 	edit(t, filepath.Join(dir, "oaas-package.yaml"), "function_key: main", "function_kee: main")
-	r.eventually("the package error", func() bool { return r.happened(control.KindError, `did you mean "function_key"?`) })
+	r.eventually("the package error", func() bool { return r.happened(activity.KindError, `did you mean "function_key"?`) })
 	r.mustCall("shop.counter", "a", "get", ``, `{"count":4}`)
 }
 
@@ -124,7 +125,7 @@ func TestFailedFirstDeploymentIsMended(t *testing.T) {
 			if name == "no start" {
 				logged := ""
 				f := failure(t, err)
-				err := r.client.Logs(t.Context(), f.Function, false, 100, func(l control.LogLine) error {
+				err := r.client.Logs(t.Context(), control.FunctionsPath, f.Function, false, 100, func(l control.LogLine) error {
 					logged += l.Text + "\n"
 					return nil
 				})
@@ -133,7 +134,7 @@ func TestFailedFirstDeploymentIsMended(t *testing.T) {
 				}
 			}
 			edit(t, filepath.Join(dir, c.file), c.bad, c.good)
-			r.eventually("the deployment", func() bool { return r.happened(control.KindReload, "deployed from") })
+			r.eventually("the deployment", func() bool { return r.happened(activity.KindReload, "deployed from") })
 			r.mustCall("shop.counter", "a", "add", `{"by":2}`, `{"count":2}`)
 		})
 	}
@@ -330,9 +331,9 @@ func TestStoppedPlatformLeavesNothingRunning(t *testing.T) {
 	dir, data := fromTemplate(t, "python"), t.TempDir()
 	r := open(t, data)
 	r.deploy(dir)
-	r.eventually("its process is told", func() bool { return r.happened(control.KindFunction, "(process ") })
+	r.eventually("its process is told", func() bool { return r.happened(activity.KindFunction, "(process ") })
 	pid := 0
-	err := r.client.Activity(t.Context(), false, func(a control.Activity) error {
+	err := r.client.Activity(t.Context(), false, func(a activity.Activity) error {
 		if _, after, found := strings.Cut(a.Message, "(process "); found {
 			for _, digit := range strings.TrimSuffix(after, ")") {
 				pid = pid*10 + int(digit-'0')
@@ -578,7 +579,7 @@ func TestLogs(t *testing.T) {
 	r.deploy(dir)
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	err := r.client.Logs(ctx, "shop-main", true, 10, func(l control.LogLine) error {
+	err := r.client.Logs(ctx, control.FunctionsPath, "shop-main", true, 10, func(l control.LogLine) error {
 		if l.Text == "a line of mine" && l.Function == "shop-main" && l.Stream == "stdout" {
 			cancel()
 		}
@@ -587,13 +588,13 @@ func TestLogs(t *testing.T) {
 	if !errors.Is(err, context.Canceled) {
 		t.Errorf("follow ended with %v", err)
 	}
-	err = r.client.Logs(t.Context(), "nobody", false, 10, func(control.LogLine) error { return nil })
+	err = r.client.Logs(t.Context(), control.FunctionsPath, "nobody", false, 10, func(control.LogLine) error { return nil })
 	if failure(t, err).Status != http.StatusNotFound {
 		t.Errorf("logs of nobody: %v", err)
 	}
 	var unreachable *client.Unreachable
 	r.stop()
-	if err := r.client.Logs(t.Context(), "shop-main", false, 10, nil); !errors.As(err, &unreachable) {
+	if err := r.client.Logs(t.Context(), control.FunctionsPath, "shop-main", false, 10, nil); !errors.As(err, &unreachable) {
 		t.Errorf("logs of a platform that is gone: %v", err)
 	}
 }

@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/hpcclab/oaas-go/dev/control"
+	"github.com/hpcclab/oaas-go/odgm/activity"
 )
 
 // A renamed package runs beside the one of before, and a copied folder replaces the original: both
@@ -20,13 +20,13 @@ func TestRenamedAndCopiedProjectsAreTold(t *testing.T) {
 		t.Fatal(err)
 	}
 	r.deploy(copied)
-	if want := "warning: package shop was deployed from " + dir + " before"; !r.happened(control.KindReload, want) {
+	if want := "warning: package shop was deployed from " + dir + " before"; !r.happened(activity.KindReload, want) {
 		t.Errorf("there is no %q in\n%s", want, r.past())
 	}
 
 	edit(t, filepath.Join(copied, "oaas-package.yaml"), "name: shop", "name: store")
 	const renamed = "warning: package shop, which was deployed from this folder before, continues to run; delete it with: oaas func delete shop"
-	r.eventually("the renamed package", func() bool { return r.happened(control.KindReload, renamed) })
+	r.eventually("the renamed package", func() bool { return r.happened(activity.KindReload, renamed) })
 }
 
 // Builds that users have deleted are made again at the next start, and calls wait for that.
@@ -41,7 +41,7 @@ func TestDeletedBuildsAreMadeAgain(t *testing.T) {
 	}
 	r = open(t, data)
 	r.mustCall("shop.counter", "a", "get", ``, `{"count":2}`)
-	if r.happened(control.KindError, "") {
+	if r.happened(activity.KindError, "") {
 		t.Errorf("there are errors in\n%s", r.past())
 	}
 	r.stop()
@@ -67,7 +67,7 @@ func TestDroppedEventsAreTold(t *testing.T) {
 	r.deploy(dir)
 	r.mustCall("shop.counter", "a", "add", `{"by":2}`, `{"count":2}`)
 	const dropped = "com.example.added of shop.counter/a: nobody subscribes to it, so it was dropped"
-	r.eventually("the dropped event", func() bool { return r.happened(control.KindTrigger, dropped) })
+	r.eventually("the dropped event", func() bool { return r.happened(activity.KindTrigger, dropped) })
 }
 
 // A build that was deleted and cannot be made again stops only its own function.

@@ -24,6 +24,7 @@ import (
 	"github.com/hpcclab/oaas-go/cli/client"
 	"github.com/hpcclab/oaas-go/dev/control"
 	"github.com/hpcclab/oaas-go/internal/leaks"
+	"github.com/hpcclab/oaas-go/odgm/activity"
 	"github.com/hpcclab/oaas-go/runtime/runner"
 	"github.com/hpcclab/oaas-go/templates"
 )
@@ -205,7 +206,7 @@ func (r *rig) eventually(what string, is func() bool) {
 // past returns all activities as text for failure messages.
 func (r *rig) past() string {
 	var b strings.Builder
-	err := r.client.Activity(r.t.Context(), false, func(a control.Activity) error {
+	err := r.client.Activity(r.t.Context(), false, func(a activity.Activity) error {
 		fmt.Fprintln(&b, a.Kind, describe(a))
 		return nil
 	})
@@ -218,7 +219,7 @@ func (r *rig) past() string {
 // happened reports whether there is an activity of the given kind that contains text.
 func (r *rig) happened(kind, text string) bool {
 	found := false
-	err := r.client.Activity(r.t.Context(), false, func(a control.Activity) error {
+	err := r.client.Activity(r.t.Context(), false, func(a activity.Activity) error {
 		found = found || a.Kind == kind && strings.Contains(a.Message, text)
 		return nil
 	})

@@ -133,6 +133,7 @@ var table = []struct{ callers, routes string }{
 		/api/class/:cls/:pid/objects GET
 		/api/class/:cls/:pid/ws GET
 		/api/class/:cls/events GET
+		/api/class/:cls/call-stats GET
 		/api/class/:cls/indexes GET
 		/api/class/:cls/timers GET
 		/api/class/:cls/triggers GET
@@ -186,6 +187,7 @@ var table = []struct{ callers, routes string }{
 		/api/v1/deployments POST
 		/api/v1/deployments/:key DELETE,PUT
 		/api/v1/deployments/:key/rollback POST
+		/api/v1/functions/:name/logs GET
 		/api/v1/local/functions/:name/logs GET
 		/api/v1/packages POST
 		/api/v1/packages/:name DELETE,POST

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/hpcclab/oaas-go/api/fault"
-	"github.com/hpcclab/oaas-go/dev/control"
+	"github.com/hpcclab/oaas-go/odgm/activity"
 	"github.com/hpcclab/oaas-go/odgm/engine/replica"
 )
 
@@ -64,7 +64,7 @@ func (ns *nodes) obey(ctx context.Context, name, what string) error {
 		return err
 	}
 	tell := func(text string) {
-		ns.p.activity.add(control.Activity{Kind: control.KindNode, Message: fmt.Sprintf("node %s %s", name, text)})
+		ns.p.activity.Add(activity.Activity{Kind: activity.KindNode, Message: fmt.Sprintf("node %s %s", name, text)})
 	}
 	switch what {
 	case "POST kill":

@@ -19,8 +19,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/hpcclab/oaas-go/api/fault"
-	"github.com/hpcclab/oaas-go/dev/control"
 	"github.com/hpcclab/oaas-go/odgm"
+	"github.com/hpcclab/oaas-go/odgm/activity"
 	"github.com/hpcclab/oaas-go/odgm/engine/replica"
 )
 
@@ -206,7 +206,7 @@ func (ns *nodes) start(n *node) error {
 	m, err := replica.Open(replica.Config{
 		Dir: n.dir, Name: n.name, Peers: ns.peers(), Listener: listener, Dial: ns.dial, Logger: ns.p.cfg.Logger, Patience: silence,
 		OnFailure: func(err error) {
-			ns.p.problem(control.Activity{Message: fmt.Sprintf("node %s has failed: %v", n.name, err), Hint: "stop oaas dev, and start it again"})
+			ns.p.problem(activity.Activity{Message: fmt.Sprintf("node %s has failed: %v", n.name, err), Hint: "stop oaas dev, and start it again"})
 		},
 	})
 	if err != nil {
@@ -236,7 +236,7 @@ func (ns *nodes) lead(ctx context.Context, n *node, m *replica.Member) {
 			return
 		}
 		if err := ns.serve(ctx, n, leads); err != nil && !leads.Ended() {
-			ns.p.problem(control.Activity{Message: fmt.Sprintf("node %s cannot serve: %v", n.name, err)})
+			ns.p.problem(activity.Activity{Message: fmt.Sprintf("node %s cannot serve: %v", n.name, err)})
 			select {
 			case <-leads.Context().Done():
 			case <-ctx.Done():
@@ -256,7 +256,7 @@ func (ns *nodes) serve(ctx context.Context, n *node, leads *replica.Term) error 
 		return err
 	}
 	ns.p.grid.begin(t, func() { ns.p.serveProjects(leads.Context(), t.Grid) })
-	ns.p.activity.add(control.Activity{Kind: control.KindNode, Message: "node " + n.name + " leads"})
+	ns.p.activity.Add(activity.Activity{Kind: activity.KindNode, Message: "node " + n.name + " leads"})
 	select {
 	case <-leads.Leaving().Done():
 	case <-ctx.Done():
@@ -312,7 +312,7 @@ func (ns *nodes) shrink() {
 			err = ns.kill(n)
 		}
 		if err := errors.Join(err, os.RemoveAll(n.dir)); err != nil {
-			ns.p.problem(control.Activity{Message: fmt.Sprintf("remove node %s: %v", n.name, err)})
+			ns.p.problem(activity.Activity{Message: fmt.Sprintf("remove node %s: %v", n.name, err)})
 		}
 	}
 }

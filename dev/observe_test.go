@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/hpcclab/oaas-go/dev/control"
+	"github.com/hpcclab/oaas-go/odgm/activity"
 )
 
 // The log has the calls of events from outside, and events that were refused.
@@ -62,8 +63,8 @@ func TestEndsOfAsyncCallsAreTold(t *testing.T) {
 	}
 	r.eventually("the ends are told", func() bool {
 		ends := map[string]int{}
-		err := r.client.Activity(t.Context(), false, func(a control.Activity) error {
-			if a.Kind == control.KindCall && a.Trace == given && a.Status != http.StatusAccepted && strings.HasPrefix(a.Call, "0.") {
+		err := r.client.Activity(t.Context(), false, func(a activity.Activity) error {
+			if a.Kind == activity.KindCall && a.Trace == given && a.Status != http.StatusAccepted && strings.HasPrefix(a.Call, "0.") {
 				ends[fmt.Sprint(a.Object, " ", a.Status)]++
 			}
 			return nil
@@ -89,7 +90,7 @@ func TestTraceOfActivities(t *testing.T) {
 	}
 	traces := map[string]string{} // by kind and object
 	r.eventually("both triggers to be told", func() bool {
-		err := r.client.Activity(t.Context(), false, func(a control.Activity) error {
+		err := r.client.Activity(t.Context(), false, func(a activity.Activity) error {
 			if a.Trace != "" {
 				traces[a.Kind+" "+a.Object] = a.Trace
 			}
@@ -116,5 +117,5 @@ func TestFailingConditionsAreTold(t *testing.T) {
 		t.Errorf("got %s, want the warning %q", warned, want)
 	}
 	r.mustCall("shop.counter", "a", "add", `{"by":2}`, `{"count":2}`)
-	r.eventually("the failure is told", func() bool { return r.happened(control.KindError, "condition of trigger first-count: ") })
+	r.eventually("the failure is told", func() bool { return r.happened(activity.KindError, "condition of trigger first-count: ") })
 }

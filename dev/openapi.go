@@ -74,10 +74,6 @@ func operations(s *openapi.Schemas) []openapi.Operation {
 			Answers: answers(stream, 400, 404),
 		},
 		{
-			Method: http.MethodGet, Path: control.ActivityPath, Tag: "local", Summary: "Read what happened on the platform",
-			Params: []openapi.Param{openapi.Query("follow", "If true, the response continues with new events.", flag)}, Answers: answers(stream),
-		},
-		{
 			Method: http.MethodGet, Path: control.StatusPath, Tag: "local", Summary: "Show which function runs for which class",
 			Answers: answers(ok(openapi.JSON(openapi.Of[control.Status](s)))),
 		},

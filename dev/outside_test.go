@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/hpcclab/oaas-go/dev/control"
+	"github.com/hpcclab/oaas-go/odgm/activity"
 )
 
 // TestDeployedOnceThereIsRoom saves a change while a build finds no room on the disk. It must be
@@ -16,16 +17,16 @@ import (
 func TestDeployedOnceThereIsRoom(t *testing.T) {
 	dir, full := fromTemplate(t, "python"), filepath.Join(t.TempDir(), "full")
 	r := open(t, t.TempDir(), dir)
-	r.eventually("the first deployment", func() bool { return r.happened(control.KindReload, "deployed from") })
+	r.eventually("the first deployment", func() bool { return r.happened(activity.KindReload, "deployed from") })
 	if err := os.WriteFile(full, nil, 0o644); err != nil {
 		t.Fatal(err)
 	}
 	build := fmt.Sprintf("build: [sh, -c, 'if test -e %s; then echo \"write x: no space left on device\" >&2; exit 1; fi']", full)
 	edit(t, filepath.Join(dir, "main.py"), `"by", 1`, `"by", 100`)
 	edit(t, filepath.Join(dir, "oaas-package.yaml"), "runtime: python", "runtime: python\n    "+build)
-	problems := func() (told []control.Activity) {
-		err := r.client.Activity(t.Context(), false, func(a control.Activity) error {
-			if a.Kind == control.KindError && strings.Contains(a.Message, "no space left") {
+	problems := func() (told []activity.Activity) {
+		err := r.client.Activity(t.Context(), false, func(a activity.Activity) error {
+			if a.Kind == activity.KindError && strings.Contains(a.Message, "no space left") {
 				told = append(told, a)
 			}
 			return nil

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -21,38 +20,6 @@ import (
 	"github.com/hpcclab/oaas-go/odgm/deploy"
 	"github.com/hpcclab/oaas-go/odgm/upstream"
 )
-
-func TestActivityKeepsTheNewest(t *testing.T) {
-	a := newActivity()
-	for range activityKept + 10 {
-		a.add(control.Activity{Kind: control.KindCall})
-	}
-	all, _ := a.since(0)
-	if len(all) != activityKept || all[0].Seq != 11 || all[0].Missed != 10 || all[len(all)-1].Seq != activityKept+10 {
-		t.Errorf("%d activities from %d, %d missed", len(all), all[0].Seq, all[0].Missed)
-	}
-	if news, _ := a.since(activityKept + 10); len(news) != 0 {
-		t.Errorf("after the newest there is %+v", news)
-	}
-	ctx, cancel := context.WithCancel(t.Context())
-	var got []uint64
-	err := a.follow(ctx, nil, activityKept+8, func(n control.Activity) error {
-		if got = append(got, n.Seq); len(got) == 2 {
-			go a.add(control.Activity{})
-		}
-		if len(got) == 3 {
-			cancel()
-		}
-		return nil
-	})
-	if !errors.Is(err, context.Canceled) || len(got) != 3 || got[2] != activityKept+11 {
-		t.Errorf("followed %v, %v", got, err)
-	}
-	full := errors.New("full")
-	if err := a.follow(t.Context(), nil, 0, func(control.Activity) error { return full }); !errors.Is(err, full) {
-		t.Errorf("a reader that fails: %v", err)
-	}
-}
 
 func TestSlotWaits(t *testing.T) {
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { _, _ = w.Write([]byte(r.URL.Path)) }))
@@ -241,26 +208,6 @@ functions:
 	r.eventually("third deployment", func() bool { return deployed() == 3 })
 	if n := builds() - before; n > 3 {
 		t.Errorf("%d builds for two changes", n)
-	}
-}
-
-func TestWarningsAreTold(t *testing.T) {
-	var text bytes.Buffer
-	a := newActivity()
-	log := telling(slog.New(slog.NewTextHandler(&text, nil)), a).With("class", "shop.cart")
-	log.Debug("nobody wants to know")
-	log.Info("all is well")
-	log.WithGroup("g").Error("disk full", "path", "/data")
-	told, _ := a.since(0)
-	if len(told) != 1 || told[0].Kind != control.KindError || told[0].Message != "disk full class=shop.cart path=/data" {
-		t.Errorf("told %+v", told)
-	}
-	if got := text.String(); strings.Contains(got, "nobody") || !strings.Contains(got, "all is well") || !strings.Contains(got, "g.path=/data") {
-		t.Errorf("logged %s", got)
-	}
-	telling(slog.New(slog.DiscardHandler), a).Warn("seen all the same")
-	if told, _ := a.since(1); len(told) != 1 {
-		t.Errorf("told %+v", told)
 	}
 }
 

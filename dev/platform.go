@@ -18,9 +18,9 @@ import (
 	"github.com/hpcclab/oaas-go/api/fault"
 	"github.com/hpcclab/oaas-go/auth/audit"
 	"github.com/hpcclab/oaas-go/auth/guard"
-	"github.com/hpcclab/oaas-go/dev/control"
 	"github.com/hpcclab/oaas-go/gateway"
 	"github.com/hpcclab/oaas-go/odgm"
+	"github.com/hpcclab/oaas-go/odgm/activity"
 	"github.com/hpcclab/oaas-go/odgm/condition"
 	"github.com/hpcclab/oaas-go/odgm/deploy"
 	"github.com/hpcclab/oaas-go/odgm/engine/backend"
@@ -64,7 +64,7 @@ type platform struct {
 	signs    atomic.Bool // whether functions that start get keys to check who calls them
 	document []byte      // the OpenAPI document
 	notes    []string    // about access, for the screen
-	activity *activity
+	activity *activity.Log
 
 	// stopping is cancelled when the platform begins to stop, which also ends the goroutines in
 	// work.
@@ -108,13 +108,14 @@ type counts struct{ cold, crashes int }
 // openPlatform opens all parts but the grid. The data directory must already be locked.
 func openPlatform(ctx context.Context, cfg Config, vars *variables, dataDir, url string, registry *prometheus.Registry) (*platform, error) {
 	p := &platform{
-		cfg: cfg, vars: vars, dataDir: dataDir, url: url, started: time.Now(), activity: newActivity(), grid: newGrid(), registry: registry,
+		cfg: cfg, vars: vars, dataDir: dataDir, url: url, started: time.Now(), activity: &activity.Log{}, grid: newGrid(), registry: registry,
 		projects: map[string]*deployment{}, owners: map[string]string{}, changing: map[string]chan struct{}{},
 		secret: make([]byte, 32), watched: map[string]*watcher{}, tried: map[string]string{}, awaited: map[string]bool{}, counts: map[string]*counts{},
 	}
 	_, _ = rand.Read(p.secret) // never fails
 	p.builder = builder.Builder{Root: filepath.Join(dataDir, "builds"), Serving: p.servingBuild}
-	p.log = telling(cfg.Logger, p.activity)
+	p.activity.Watched.Store(true) // by the terminal
+	p.log = p.activity.Errors(cfg.Logger)
 	p.stopping, p.stop = context.WithCancel(context.Background())
 	var err error
 	// The runner reports everything that it logs as events too, so it gets the plain logger.
@@ -175,7 +176,7 @@ func (p *platform) openGrid(ctx context.Context) error {
 
 func (p *platform) gridConfig(dir string, registry *prometheus.Registry) odgm.Config {
 	return odgm.Config{
-		Dir: dir, ChainSecret: p.secret, Logger: p.log, Registerer: registry, DefaultSink: p.vars.sink, SinkOverrides: p.vars.sinkOverrides, OnDelivery: p.delivered, OnAsyncEnd: p.asyncEnded,
+		Dir: dir, ChainSecret: p.secret, Logger: p.log, Registerer: registry, DefaultSink: p.vars.sink, SinkOverrides: p.vars.sinkOverrides, OnDelivery: p.activity.Delivered, OnAsyncEnd: p.activity.AsyncEnded,
 	}
 }
 
@@ -203,7 +204,7 @@ func (p *platform) unserved(pkg string, err error) {
 	d := p.projects[pkg]
 	d.failure = err.Error()
 	p.mu.Unlock()
-	p.problem(control.Activity{
+	p.problem(activity.Activity{
 		Package: pkg, Message: fmt.Sprintf("serve %s after a restart: %v", pkg, err), Hint: deployHint(&d.storedDeployment),
 	})
 }
@@ -350,7 +351,7 @@ func (p *platform) remove(ctx context.Context, d *deployment, purge bool) error 
 	if purge {
 		message = "deleted with its objects"
 	}
-	p.activity.add(control.Activity{Kind: control.KindReload, Package: pkg, Message: message})
+	p.activity.Add(activity.Activity{Kind: activity.KindReload, Package: pkg, Message: message})
 	return errors.Join(errs...)
 }
 

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/hpcclab/oaas-go/dev/control"
+	"github.com/hpcclab/oaas-go/odgm/activity"
 )
 
 // The platform is ready once the projects of the command line are deployed, or have failed.
@@ -25,7 +26,7 @@ func TestReadyWaitsForProjects(t *testing.T) {
 		return status == http.StatusOK
 	}
 	r.eventually("the other project has failed", func() bool {
-		return !ready() && strings.Contains(text, dir) && r.happened(control.KindError, "oaas-package.yaml")
+		return !ready() && strings.Contains(text, dir) && r.happened(activity.KindError, "oaas-package.yaml")
 	})
 	write(t, marker, "")
 	r.eventually("ready", ready)

@@ -179,6 +179,14 @@ func (g *grid) Bulks(ctx context.Context, class string) (list []*record.Invocati
 	return list, err
 }
 
+func (g *grid) CallStats(ctx context.Context, class string) (list []call.Stats, err error) {
+	err = g.do(ctx, always, func(ctx context.Context, now *odgm.Grid) error {
+		list, err = now.CallStats(ctx, class)
+		return err
+	})
+	return list, err
+}
+
 func (g *grid) BulkCalls(ctx context.Context, class, bulk string, state record.InvocationState, cursor string, limit int) (list []*record.Invocation, next string, err error) {
 	err = g.do(ctx, always, func(ctx context.Context, now *odgm.Grid) error {
 		list, next, err = now.BulkCalls(ctx, class, bulk, state, cursor, limit)

@@ -3,7 +3,7 @@ package dev
 import (
 	"time"
 
-	"github.com/hpcclab/oaas-go/dev/control"
+	"github.com/hpcclab/oaas-go/odgm/activity"
 	"github.com/hpcclab/oaas-go/odgm/engine/replica"
 )
 
@@ -49,10 +49,10 @@ func (ns *nodes) recoverOne() {
 			ns.p.log.Warn("close a node", "node", n.name, "error", err)
 		}
 		if err := ns.start(n); err != nil {
-			ns.p.problem(control.Activity{Message: "start node " + n.name + ": " + err.Error(), Hint: "stop oaas dev, and start it again"})
+			ns.p.problem(activity.Activity{Message: "start node " + n.name + ": " + err.Error(), Hint: "stop oaas dev, and start it again"})
 			return
 		}
-		ns.p.problem(control.Activity{Message: "most nodes have lost their folders: " + lost})
+		ns.p.problem(activity.Activity{Message: "most nodes have lost their folders: " + lost})
 		return
 	}
 }

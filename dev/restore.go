@@ -13,6 +13,7 @@ import (
 
 	"github.com/hpcclab/oaas-go/dev/control"
 	"github.com/hpcclab/oaas-go/dev/project"
+	"github.com/hpcclab/oaas-go/odgm/activity"
 	"github.com/hpcclab/oaas-go/odgm/deploy"
 	"github.com/hpcclab/oaas-go/runtime/builder"
 )
@@ -47,7 +48,7 @@ func (p *platform) restore(ctx context.Context) error {
 	}
 	p.work.Go(func() {
 		if err := p.manager.Reconcile(p.stopping); err != nil && p.stopping.Err() == nil {
-			p.problem(control.Activity{Message: fmt.Sprintf("finish an interrupted deployment: %v", err), Hint: "deploy it again, or delete the deployment"})
+			p.problem(activity.Activity{Message: fmt.Sprintf("finish an interrupted deployment: %v", err), Hint: "deploy it again, or delete the deployment"})
 		}
 	})
 	return nil
@@ -74,7 +75,7 @@ func (p *platform) restoreProject(r storedDeployment) (*deployment, error) {
 			spec, err := p.spec(d, f)
 			if err != nil { // a secret is missing; the calls of other functions work
 				d.slots[name].fail(err)
-				p.problem(control.Activity{Function: name, Package: r.Package.Name, Message: err.Error()})
+				p.problem(activity.Activity{Function: name, Package: r.Package.Name, Message: err.Error()})
 				continue
 			}
 			d.specs[name] = spec
@@ -120,7 +121,7 @@ func (p *platform) restart(ctx context.Context, d *deployment) {
 			failed.Store(true)
 			d.slots[name].fail(err)
 			if ctx.Err() == nil {
-				p.problem(control.Activity{Function: name, Package: d.Package.Name, Message: err.Error()})
+				p.problem(activity.Activity{Function: name, Package: d.Package.Name, Message: err.Error()})
 			}
 		})
 	}
@@ -165,7 +166,7 @@ func exists(path string) bool {
 // rebuild deploys a restored project again, because builds are gone. Calls wait for that. If it
 // returns false, the functions that still have their builds can be started.
 func (p *platform) rebuild(ctx context.Context, d *deployment) (done bool) {
-	p.activity.add(control.Activity{Kind: control.KindReload, Package: d.Package.Name, Message: "its builds were deleted, so it is built again"})
+	p.activity.Add(activity.Activity{Kind: activity.KindReload, Package: d.Package.Name, Message: "its builds were deleted, so it is built again"})
 	p.try(d.Dir, project.Look(ctx, d.Dir, p.dataDir).Fingerprint)
 	failure := p.reload(ctx, d.Dir, nil)
 	if ctx.Err() != nil {
@@ -184,7 +185,7 @@ func (p *platform) rebuild(ctx context.Context, d *deployment) (done bool) {
 // watchRestored begins to watch the folder of a restored project.
 func (p *platform) watchRestored(d *deployment) {
 	if err := p.watch(d.Dir); err != nil {
-		p.problem(control.Activity{Package: d.Package.Name, Message: err.Error(), Hint: "changes are not noticed; deploy them by hand"})
+		p.problem(activity.Activity{Package: d.Package.Name, Message: err.Error(), Hint: "changes are not noticed; deploy them by hand"})
 		p.settled(d.Dir)
 	}
 }
@@ -194,11 +195,11 @@ func (p *platform) watchRestored(d *deployment) {
 func (p *platform) reload(ctx context.Context, dir string, told error) error {
 	begun := time.Now()
 	if told == nil || outsideHint(told) == "" {
-		p.activity.add(control.Activity{Kind: control.KindReload, Message: "building " + dir})
+		p.activity.Add(activity.Activity{Kind: activity.KindReload, Message: "building " + dir})
 	}
 	d, err := p.deploy(ctx, dir, func(done control.Progress) {
 		if done.Begins && done.Message != "" {
-			p.activity.add(control.Activity{Kind: control.KindReload, Function: done.Function, Message: done.Message})
+			p.activity.Add(activity.Activity{Kind: activity.KindReload, Function: done.Function, Message: done.Message})
 		}
 		p.warning(done)
 	})
@@ -209,12 +210,12 @@ func (p *platform) reload(ctx context.Context, dir string, told error) error {
 	if err != nil {
 		hint := p.failureHint(dir, err)
 		if told == nil || err.Error() != told.Error() {
-			p.problem(control.Activity{Message: err.Error(), Hint: hint})
+			p.problem(activity.Activity{Message: err.Error(), Hint: hint})
 		}
 		return err
 	}
-	p.activity.add(control.Activity{
-		Kind: control.KindReload, Package: d.Package.Name, Message: "deployed from " + dir, Millis: millis(time.Since(begun)),
+	p.activity.Add(activity.Activity{
+		Kind: activity.KindReload, Package: d.Package.Name, Message: "deployed from " + dir, Millis: activity.Millis(time.Since(begun)),
 	})
 	return nil
 }
@@ -222,7 +223,7 @@ func (p *platform) reload(ctx context.Context, dir string, told error) error {
 // warning records a step of a deployment if it is a warning.
 func (p *platform) warning(step control.Progress) {
 	if strings.HasPrefix(step.Message, "warning: ") {
-		p.activity.add(control.Activity{Kind: control.KindReload, Function: step.Function, Message: step.Message})
+		p.activity.Add(activity.Activity{Kind: activity.KindReload, Function: step.Function, Message: step.Message})
 	}
 }
 

@@ -8,8 +8,10 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/hpcclab/oaas-go/api/fault"
 	"github.com/hpcclab/oaas-go/dev/control"
 	"github.com/hpcclab/oaas-go/internal/plain"
+	"github.com/hpcclab/oaas-go/odgm/activity"
 )
 
 // Screen displays the activity of a platform: its addresses, followed by a line for each activity.
@@ -42,8 +44,8 @@ const (
 )
 
 var kindColors = map[string]string{
-	control.KindCall: green, control.KindTrigger: cyan, control.KindFunction: blue, control.KindScale: yellow,
-	control.KindReload: blue, control.KindError: red, control.KindLog: grey, control.KindNode: yellow,
+	activity.KindCall: green, activity.KindTrigger: cyan, activity.KindFunction: blue, activity.KindScale: yellow,
+	activity.KindReload: blue, activity.KindError: red, activity.KindLog: grey, activity.KindNode: yellow,
 }
 
 const (
@@ -90,7 +92,7 @@ func (s *Screen) run(p *platform) {
 	defer ticker.Stop()
 	from, last := uint64(0), ""
 	for {
-		news, changed := p.activity.since(from)
+		news, changed := p.activity.Since(from)
 		block := s.block(p)
 		if text := strings.Join(block, "\n"); len(news) > 0 || text != last {
 			s.erase()
@@ -132,15 +134,15 @@ func (s *Screen) wait(p *platform, changed <-chan struct{}, tick <-chan time.Tim
 
 // thin limits the number of lines in a frame by dropping the oldest calls, triggers and log lines.
 // It keeps all other activities.
-func (s *Screen) thin(news []control.Activity) []control.Activity {
+func (s *Screen) thin(news []activity.Activity) []activity.Activity {
 	surplus := len(news) - frameLines
 	if surplus <= 0 {
 		return news
 	}
-	kept := make([]control.Activity, 0, len(news))
+	kept := make([]activity.Activity, 0, len(news))
 	left := uint64(0)
 	for _, a := range news {
-		common := a.Kind == control.KindCall || a.Kind == control.KindTrigger || a.Kind == control.KindLog
+		common := a.Kind == activity.KindCall || a.Kind == activity.KindTrigger || a.Kind == activity.KindLog
 		if common && surplus > 0 {
 			surplus--
 			left += 1 + a.Missed
@@ -153,9 +155,15 @@ func (s *Screen) thin(news []control.Activity) []control.Activity {
 	return kept
 }
 
+// Show prints an activity at once.
+func (s *Screen) Show(a activity.Activity) {
+	s.show(a)
+	s.flush()
+}
+
 // show prints an activity. No terminal obeys what functions and users wrote.
-func (s *Screen) show(a control.Activity) {
-	if a.Kind == control.KindLog && !s.Logs {
+func (s *Screen) show(a activity.Activity) {
+	if a.Kind == activity.KindLog && !s.Logs {
 		return
 	}
 	if a.Missed > 0 {
@@ -172,7 +180,7 @@ func (s *Screen) show(a control.Activity) {
 }
 
 // describe returns the text of an activity without its time and kind.
-func describe(a control.Activity) string {
+func describe(a activity.Activity) string {
 	var parts []string
 	add := func(text string) {
 		if text != "" {
@@ -195,7 +203,8 @@ func describe(a control.Activity) string {
 	if a.Millis > 0 {
 		add(duration(a.Millis))
 	}
-	add(a.Message)
+	before, _, text := fault.FunctionSaid(a.Message)
+	add(before + text)
 	return strings.Join(parts, "  ")
 }
 

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/hpcclab/oaas-go/dev/control"
+	"github.com/hpcclab/oaas-go/odgm/activity"
 )
 
 // The values of secrets are in the file .env or in the environment. No part of the data folder has
@@ -61,7 +62,7 @@ http.server.ThreadingHTTPServer(("127.0.0.1", int(os.environ["PORT"])), H).serve
 		t.Fatal(err)
 	}
 	r, _ = fork(t, data)
-	r.eventually("the missing secret is reported", func() bool { return r.happened(control.KindError, "there is no value for the secret SECRET_OF_FILE") })
+	r.eventually("the missing secret is reported", func() bool { return r.happened(activity.KindError, "there is no value for the secret SECRET_OF_FILE") })
 }
 
 // holding returns the files that contain a text.

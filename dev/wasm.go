@@ -16,6 +16,7 @@ import (
 	"github.com/hpcclab/oaas-go/api/opackage"
 	"github.com/hpcclab/oaas-go/dev/control"
 	"github.com/hpcclab/oaas-go/dev/project"
+	"github.com/hpcclab/oaas-go/odgm/activity"
 	"github.com/hpcclab/oaas-go/runtime/builder"
 	"github.com/hpcclab/oaas-go/runtime/wasm"
 )
@@ -116,16 +117,16 @@ func (p *platform) dropModule(ctx context.Context, name string) error {
 
 // moduleLog records a line that a module wrote.
 func (p *platform) moduleLog(function, line string) {
-	p.activity.add(control.Activity{Kind: control.KindLog, Function: function, Message: line})
+	p.activity.Add(activity.Activity{Kind: activity.KindLog, Function: function, Message: line})
 }
 
 // readModuleLog calls fn for the retained output of a module: the last tail lines, or all lines if
 // tail is negative. With follow, it continues with new lines.
 func (p *platform) readModuleLog(ctx context.Context, name string, follow bool, tail int, fn func(control.LogLine)) {
-	line := func(a control.Activity) (control.LogLine, bool) {
-		return control.LogLine{Time: a.Time, Function: name, Stream: "stderr", Text: a.Message}, a.Kind == control.KindLog && a.Function == name
+	line := func(a activity.Activity) (control.LogLine, bool) {
+		return control.LogLine{Time: a.Time, Function: name, Stream: "stderr", Text: a.Message}, a.Kind == activity.KindLog && a.Function == name
 	}
-	past, _ := p.activity.since(0)
+	past, _ := p.activity.Since(0)
 	var lines []control.LogLine
 	last := uint64(0)
 	for _, a := range past {
@@ -144,7 +145,7 @@ func (p *platform) readModuleLog(ctx context.Context, name string, follow bool, 
 		return
 	}
 	// follow returns when the client disconnects or the platform stops.
-	_ = p.activity.follow(ctx, p.stopping.Done(), last, func(a control.Activity) error {
+	_ = p.activity.Follow(ctx, p.stopping.Done(), last, func(a activity.Activity) error {
 		if l, ours := line(a); ours {
 			fn(l)
 		}

@@ -13,9 +13,9 @@ import (
 	"github.com/fsnotify/fsnotify"
 
 	"github.com/hpcclab/oaas-go/api/opackage"
-	"github.com/hpcclab/oaas-go/dev/control"
 	"github.com/hpcclab/oaas-go/dev/project"
 	"github.com/hpcclab/oaas-go/internal/plain"
+	"github.com/hpcclab/oaas-go/odgm/activity"
 	"github.com/hpcclab/oaas-go/runtime/builder"
 )
 
@@ -198,7 +198,7 @@ func (w *watcher) add(folders []string) (added bool) {
 			before[folder] = true
 		case errors.Is(err, os.ErrNotExist): // already deleted
 		case w.ctx.Err() == nil:
-			w.platform.problem(control.Activity{
+			w.platform.problem(activity.Activity{
 				Message: fmt.Sprintf("watch %s: %v", folder, err), Hint: "changes in it are not detected; deploy them with: oaas func deploy " + plain.ShellWord(w.dir),
 			})
 			return added

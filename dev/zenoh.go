@@ -42,7 +42,7 @@ func openMesh(ctx context.Context, p *platform, registry *prometheus.Registry) (
 	}
 	listen := config.Listen
 	config.Logger = p.log
-	config.Users = zenohenv.Users(p.manager.Access(), "")
+	config.Users, config.Refused = zenohenv.Users(p.manager.Access(), ""), zenohenv.Refused(p.record)
 	config.Transport.ZID = wire.NewZID()
 	local := "inproc/oaas-" + config.Transport.ZID.String()
 	m := &mesh{local: local}

@@ -13,6 +13,7 @@ import (
 	"github.com/hpcclab/oaas-go/api/oprc"
 	"github.com/hpcclab/oaas-go/broker/zenoh"
 	"github.com/hpcclab/oaas-go/dev/control"
+	"github.com/hpcclab/oaas-go/odgm/activity"
 )
 
 // zenohClient connects to the platform in the same way as a client on this machine.
@@ -105,7 +106,7 @@ func TestZenoh(t *testing.T) {
 	if got := r.entry("old.tally", "7", "0"); got != "42" {
 		t.Errorf("over REST the entry is %q", got)
 	}
-	if !strings.Contains(r.past(), control.KindCall+" ") {
+	if !strings.Contains(r.past(), activity.KindCall+" ") {
 		t.Error("the call is not shown")
 	}
 	if got, err := r.call("old.tally", "", "env", "OPRC_ZENOH_PEERS"); err != nil || got != st.Zenoh {

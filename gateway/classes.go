@@ -9,7 +9,9 @@ import (
 
 	"github.com/hpcclab/oaas-go/api/fault"
 	"github.com/hpcclab/oaas-go/broker/event"
+	"github.com/hpcclab/oaas-go/broker/eventing"
 	"github.com/hpcclab/oaas-go/odgm"
+	"github.com/hpcclab/oaas-go/odgm/activity"
 	"github.com/hpcclab/oaas-go/odgm/record"
 )
 
@@ -162,10 +164,38 @@ func listTriggers(x *exchange) error {
 	return x.sendJSON(http.StatusOK, map[string]any{"triggers": documents})
 }
 
+// callStatsDocument has the statistics of a method since the process of its grid began.
+type callStatsDocument struct {
+	Method   string `json:"method"`
+	Calls    uint64 `json:"calls"`
+	Failures uint64 `json:"failures"`
+	// Running is the number of requests that the function has not answered.
+	Running int `json:"running"`
+	// MedianMillis and P95Millis are quantiles of the time from call to answer.
+	MedianMillis float64 `json:"median_ms"`
+	P95Millis    float64 `json:"p95_ms"`
+}
+
+// listCallStats returns the statistics of the methods of a class that have been called.
+func listCallStats(x *exchange) error {
+	list, err := x.g.grid.CallStats(&x.ctx, x.param("cls"))
+	if err != nil {
+		return err
+	}
+	documents := make([]callStatsDocument, len(list))
+	for i, s := range list {
+		documents[i] = callStatsDocument{s.Method, s.Calls, s.Failures, s.Running, activity.Millis(s.Median), activity.Millis(s.P95)}
+	}
+	return x.sendJSON(http.StatusOK, map[string]any{"methods": documents})
+}
+
 // describeTarget describes a target. It omits the partition if the hash of the object ID determines
 // it.
 func describeTarget(t *record.Target) targetDocument {
-	d := targetDocument{Class: t.GetClass(), Object: t.GetObject(), Method: t.GetMethod(), Options: t.GetOptions(), Sink: t.GetSink()}
+	d := targetDocument{Class: t.GetClass(), Object: t.GetObject(), Method: t.GetMethod(), Options: t.GetOptions()}
+	if t.GetSink() != "" {
+		d.Sink = eventing.Redact(t.GetSink())
+	}
 	if d.Sink == "" && !t.GetByHash() {
 		partition := t.GetPartition()
 		d.Partition = &partition

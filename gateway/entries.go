@@ -124,6 +124,9 @@ func listEntries(x *exchange) error {
 	if err != nil {
 		return err
 	}
+	if preview >= 0 {
+		page.Cut = max(preview, 1)
+	}
 	from, err := x.reads()
 	if err != nil {
 		return err

@@ -28,6 +28,7 @@ import (
 	"github.com/hpcclab/oaas-go/broker/event"
 	"github.com/hpcclab/oaas-go/internal/mux"
 	"github.com/hpcclab/oaas-go/odgm"
+	"github.com/hpcclab/oaas-go/odgm/activity"
 	"github.com/hpcclab/oaas-go/odgm/call"
 	"github.com/hpcclab/oaas-go/odgm/object"
 	"github.com/hpcclab/oaas-go/odgm/record"
@@ -66,6 +67,7 @@ type Calls interface {
 	Bulks(ctx context.Context, class string) ([]*record.Invocation, error)
 	BulkCalls(ctx context.Context, class, bulk string, state record.InvocationState, cursor string, limit int) ([]*record.Invocation, string, error)
 	PendingCalls(ctx context.Context, t odgm.Target, cursor string, limit int) ([]*record.Invocation, string, error)
+	CallStats(ctx context.Context, class string) ([]call.Stats, error)
 }
 
 // Timers reads, sets and cancels timers of objects, and reads the schedules of classes.
@@ -114,6 +116,10 @@ type Options struct {
 	// Damage, if set, returns an error that says which data of the grid is damaged. A grid is ready
 	// nevertheless, but the answer of /readyz has it.
 	Damage func() error
+	// Activity returns the log of what happens on the platform, which grows until ctx is done if follow
+	// is set. The error says why the caller may not see it. Nil means that the route is missing, or one
+	// of Mount.
+	Activity func(ctx context.Context, follow bool) (*activity.Log, error)
 }
 
 // Gateway serves the routes of this package. Use New to create one.
@@ -136,6 +142,7 @@ type Gateway struct {
 	// servesPages is set once a function has answered with a web page.
 	servesPages atomic.Bool
 	damage      func() error // see Options.Damage
+	activity    func(ctx context.Context, follow bool) (*activity.Log, error)
 	// stopping is cancelled when Serve begins to drain.
 	stopping context.Context
 	stop     context.CancelFunc
@@ -149,7 +156,7 @@ func New(grid Grid, cfg Config, opt Options) (*Gateway, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, fmt.Errorf("gateway: %w", err)
 	}
-	g := &Gateway{grid: grid, entrance: opt.Entrance, cfg: cfg, log: opt.Logger, slots: odgm.NewSlots(cfg.MaxInFlight), bodies: odgm.NewMemory(cfg.MaxInFlightBytes), damage: opt.Damage}
+	g := &Gateway{grid: grid, entrance: opt.Entrance, cfg: cfg, log: opt.Logger, slots: odgm.NewSlots(cfg.MaxInFlight), bodies: odgm.NewMemory(cfg.MaxInFlightBytes), damage: opt.Damage, activity: opt.Activity}
 	if g.log == nil {
 		g.log = slog.New(slog.DiscardHandler)
 	}

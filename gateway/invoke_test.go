@@ -403,7 +403,7 @@ func TestClassesTriggersAndDeadLetters(t *testing.T) {
 			Name: "wrong", On: oprc.EventType_EVENT_TYPE_DATA_CREATE, Entry: "a",
 			Target: &record.Target{Class: "example.record", Method: "teapot", ByHash: true},
 		}, {
-			Name: "out", On: oprc.EventType_EVENT_TYPE_FUNC_ERROR, Method: "show", Condition: "true", Target: &record.Target{Sink: "default"},
+			Name: "out", On: oprc.EventType_EVENT_TYPE_FUNC_ERROR, Method: "show", Condition: "true", Target: &record.Target{Sink: "http://me:secret@127.0.0.1:1/"},
 		}}
 	}})
 	classes := r.must(http.StatusOK, http.MethodGet, "/api/class", "").body
@@ -418,7 +418,7 @@ func TestClassesTriggersAndDeadLetters(t *testing.T) {
 	}
 	triggers := r.must(http.StatusOK, http.MethodGet, "/api/class/example.record/triggers", "").body
 	want = `{"triggers":[{"name":"wrong","on":"oaas.entry.created","entry":"a","target":{"class":"example.record","method":"teapot"}},` +
-		`{"name":"out","on":"oaas.method.failed","method":"show","condition":"true","target":{"sink":"default"}}]}`
+		`{"name":"out","on":"oaas.method.failed","method":"show","condition":"true","target":{"sink":"http://me:xxxxx@127.0.0.1:1/"}}]}`
 	if triggers != want {
 		t.Errorf("triggers: %s\nwant %s", triggers, want)
 	}

@@ -7,7 +7,6 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/hpcclab/oaas-go/api/function"
 	"github.com/hpcclab/oaas-go/odgm"
@@ -15,7 +14,7 @@ import (
 
 // TestLiveQueries watches the objects that match a condition, with both kinds of streams.
 func TestLiveQueries(t *testing.T) {
-	r := newRig(t, rigOptions{cfg: func(c *Config) { c.Streams.Ping = 50 * time.Millisecond }})
+	r := newRig(t, rigOptions{})
 	r.set("a", "temp", "31")
 	r.set("b", "temp", "3")
 	all := r.events(classPath+"/events?where=temp%20%3E%2030", "")

@@ -2,6 +2,7 @@ package gateway
 
 import (
 	"net/http"
+	"net/url"
 	"strconv"
 
 	"github.com/hpcclab/oaas-go/api/fault"
@@ -70,6 +71,18 @@ func listObjects(x *exchange) error {
 	if hasAny(query, summaryParams) {
 		return x.sendSummary(from, partition)
 	}
+	if err := skip(query, &page); err != nil {
+		return err
+	}
+	var place object.Page // begins where the page does, by its row
+	if query.Get("row") == "true" {
+		if err := whole(query, "row", "skip", "have rows"); err != nil {
+			return err
+		}
+		if _, place.Cursor, err = from.ListObjects(&x.ctx, x.param("cls"), partition, object.Page{Cursor: object.PlaceCursor(page.Cursor)}); err != nil {
+			return err
+		}
+	}
 	var list found
 	if hasAny(query, queryParams) {
 		list, err = x.query(from, partition, page)
@@ -108,8 +121,39 @@ func listObjects(x *exchange) error {
 			}
 			buf = append(buf, '}')
 		}
-		return appendNext(append(buf, ']'), list.next)
+		buf = append(buf, ']')
+		if row, ok := place.Row(); ok {
+			buf = strconv.AppendUint(append(buf, `,"row":`...), row, 10)
+		}
+		return appendNext(buf, list.next)
 	})
+	return nil
+}
+
+// whole returns an error if a query with a parameter for lists of all objects has others that select some,
+// or the parameter no.
+func whole(query url.Values, name, no, what string) error {
+	for _, other := range append([]string{no, "prefix"}, queryParams...) {
+		if query.Has(other) {
+			return fault.New(fault.InvalidArgument, "parameter %s: only a list of all objects can %s, not one with %s", name, what, other)
+		}
+	}
+	return nil
+}
+
+// skip has a page begin after the number of objects in the parameter skip.
+func skip(query url.Values, page *object.Page) error {
+	if !query.Has("skip") {
+		return nil
+	}
+	if err := whole(query, "skip", "cursor", "skip some of them"); err != nil {
+		return err
+	}
+	skipped, err := strconv.ParseUint(query.Get("skip"), 10, 64)
+	if err != nil {
+		return fault.New(fault.InvalidArgument, "parameter skip: %q is not a number of objects", query.Get("skip"))
+	}
+	page.Cursor = object.RowCursor(skipped)
 	return nil
 }
 
@@ -119,7 +163,7 @@ func (x *exchange) previews(from odgm.Reads, metas []object.Meta, preview int) (
 	states := make([][]byte, len(metas))
 	for i, meta := range metas {
 		t := odgm.Target{Class: x.param("cls"), Partition: int(meta.Partition), ID: meta.ID}
-		entries, _, _, err := from.ListEntries(&x.ctx, t, object.Page{Limit: previewed})
+		entries, _, _, err := from.ListEntries(&x.ctx, t, object.Page{Limit: previewed, Cut: max(preview, 1)})
 		if err != nil && fault.CodeOf(err) != fault.NoObject {
 			return nil, err
 		}

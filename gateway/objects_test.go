@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"testing"
 
@@ -327,6 +328,63 @@ func TestListingPagesThroughEverything(t *testing.T) {
 	}
 }
 
+// A list of all objects can begin anywhere, in one partition or in all of them.
+func TestListingSkips(t *testing.T) {
+	for _, persistent := range []bool{false, true} {
+		r := newRig(t, rigOptions{persistent: persistent})
+		for i := range 25 {
+			r.must(http.StatusOK, http.MethodPut, fmt.Sprintf("/api/class/example.record/_/objects/o%02d", i), `{"entries":{}}`, jsonBody)
+		}
+		for _, partition := range []string{"_", "0", "1"} {
+			path := "/api/class/example.record/" + partition + "/objects?limit=3"
+			idsOf := func(page string) (ids []string, next string) {
+				var listed struct {
+					Objects []struct {
+						ID string `json:"object_id"`
+					}
+					Next string `json:"next_cursor"`
+				}
+				if err := json.Unmarshal([]byte(page), &listed); err != nil {
+					t.Fatal(err)
+				}
+				for _, o := range listed.Objects {
+					ids = append(ids, o.ID)
+				}
+				return ids, listed.Next
+			}
+			var all []string
+			for ids, next := idsOf(r.must(http.StatusOK, http.MethodGet, path, "").body); ; ids, next = idsOf(r.must(http.StatusOK, http.MethodGet, path+"&cursor="+next, "").body) {
+				if all = append(all, ids...); next == "" {
+					break
+				}
+			}
+			for row := 3; row < len(all); row++ {
+				_, next := idsOf(r.must(http.StatusOK, http.MethodGet, fmt.Sprintf("%s&skip=%d", path, row-3), "").body)
+				if got := r.must(http.StatusOK, http.MethodGet, path+"&row=true&cursor="+next, "").body; !strings.Contains(got+",", fmt.Sprintf(`],"row":%d`, row)) {
+					t.Errorf("partition %s: the page at row %d is %s", partition, row, got)
+				}
+			}
+			for n := range len(all) + 2 {
+				want := all[min(n, len(all)):min(n+3, len(all))]
+				got, next := idsOf(r.must(http.StatusOK, http.MethodGet, fmt.Sprintf("%s&skip=%d", path, n), "").body)
+				if !slices.Equal(got, want) || (next != "") != (n+3 < len(all)) {
+					t.Errorf("partition %s without the first %d of %d: %v, next %q; want %v", partition, n, len(all), got, next, want)
+				}
+			}
+		}
+		for _, query := range []string{"row=true&skip=1", "row=true&where=id%3D%3D'o01'", "row=true&count=true"} {
+			if got := r.do(http.MethodGet, "/api/class/example.record/_/objects?"+query, ""); got.status != 400 || !strings.Contains(got.body, "parameter row") {
+				t.Errorf("%s: %d %s", query, got.status, got.body)
+			}
+		}
+		for _, query := range []string{"skip=x", "skip=1&prefix=o", "skip=1&where=id%3D%3D'o01'", "skip=1&cursor=AAA", "skip=1&sort=id", "skip=1&count=true"} {
+			if got := r.do(http.MethodGet, "/api/class/example.record/_/objects?"+query, ""); got.status != 400 || !strings.Contains(got.body, "parameter skip") {
+				t.Errorf("%s: %d %s", query, got.status, got.body)
+			}
+		}
+	}
+}
+
 func TestPathsOfObjects(t *testing.T) {
 	r := newRig(t, rigOptions{persistent: true})
 	r.must(http.StatusOK, http.MethodPut, objects+"/A%3ab%2Dc", `{"entries":{}}`, jsonBody)
@@ -378,6 +436,14 @@ func TestListingsCutValues(t *testing.T) {
 		t.Errorf("a long value has %d bytes", len(got))
 	}
 	r.must(http.StatusBadRequest, http.MethodGet, objects+"?values=many", "")
+
+	// The grid sends only what is shown: whole values would not fit into one page.
+	for _, key := range []string{"a", "b", "c"} {
+		r.must(http.StatusOK, http.MethodPut, objects+"/large/entries/"+key, strings.Repeat("x", 4<<20))
+	}
+	if got := r.must(http.StatusOK, http.MethodGet, objects+"/large/entries?values=3", "").body; strings.Count(got, `"data":"eHh4"`) != 3 || strings.Count(got, `"size":4194304}`) != 3 {
+		t.Errorf("large values: %s", got)
+	}
 	// Two objects with one id are in both partitions, one of which is not that of the hash.
 	for partition, value := range []string{"YQ==", "Yg=="} {
 		path := fmt.Sprintf("/api/class/example.record/%d/objects/o3", partition)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/hpcclab/oaas-go/auth/guard"
 	"github.com/hpcclab/oaas-go/internal/openapi"
+	"github.com/hpcclab/oaas-go/odgm/activity"
 )
 
 // These types describe the documents that this package encodes by hand. They are only used to
@@ -55,6 +56,9 @@ type (
 	}
 	groupListJSON struct {
 		Groups []groupJSON `json:"groups"`
+	}
+	callStatsListJSON struct {
+		Methods []callStatsDocument `json:"methods"`
 	}
 	indexListJSON struct {
 		Indexes []indexDocument `json:"indexes"`
@@ -206,6 +210,10 @@ var (
 		openapi.Query("values", "Number of bytes, up to 4096, after which values are cut; size is then the length of the whole value. "+
 			"Objects are listed with their first 20 entries.", count),
 	}
+	rowParams = []openapi.Param{
+		openapi.Query("skip", "Number of objects to leave out at the beginning; not with cursor, prefix, where, sort or fields.", count),
+		openapi.Query("row", "Return how many objects are before the page, too; not with skip, prefix, where, sort or fields.", yesNo),
+	}
 	// findParams select objects by their state. Lists are separated by commas.
 	findParams = []openapi.Param{
 		openapi.Query("where", "Condition in CEL over the entries, such as temperature > 30 && online; id and version too. With where, sort or fields, limit can be 50000.", text),
@@ -231,7 +239,7 @@ func (d documenter) objects() []openapi.Operation {
 	guarded := append(slices.Clone(params), ifMatch, ifNoneMatch)
 	return []openapi.Operation{
 		{
-			Method: http.MethodGet, Path: pathObjects, Tag: "objects", Summary: "List the objects of a partition", Params: append(slices.Concat(pageParams, findParams), partitionPart, maxStale,
+			Method: http.MethodGet, Path: pathObjects, Tag: "objects", Summary: "List the objects of a partition", Params: append(slices.Concat(pageParams, findParams, rowParams), partitionPart, maxStale,
 				openapi.Query("as_of", "Refused: only single objects can be read as they were.", text)),
 			Answers: d.answers(readFails, openapi.Answers(200, openapi.JSON(openapi.Schema{"anyOf": []any{openapi.Of[objectListJSON](d.s), openapi.Of[groupListJSON](d.s)}}))),
 		},
@@ -524,6 +532,10 @@ func (d documenter) others() []openapi.Operation {
 			Answers: d.answers([]int{400, 404, 429, 503}, openapi.Answers(200, openapi.JSON(openapi.Of[triggerListJSON](d.s)))),
 		},
 		{
+			Method: http.MethodGet, Path: pathClass + "/call-stats", Tag: "classes", Summary: "Get the number of calls of each method, and how long they take, since the process of its grid began",
+			Answers: d.answers([]int{400, 404, 429, 503, 504}, openapi.Answers(200, openapi.JSON(openapi.Of[callStatsListJSON](d.s)))),
+		},
+		{
 			Method: http.MethodGet, Path: pathClass + "/indexes", Tag: "classes", Summary: "List the indexes of a class, with the progress of those that are being built",
 			Params:  []openapi.Param{maxStale, openapi.Query("as_of", "Refused: only single objects can be read as they were.", text)},
 			Answers: d.answers(readFails, openapi.Answers(200, openapi.JSON(openapi.Of[indexListJSON](d.s)))),
@@ -560,7 +572,11 @@ func (d documenter) streams() []openapi.Operation {
 	parts := map[string][]openapi.Param{pathClass: nil, pathShard: {partitionPart}, pathObject: {partitionPart, objectPart}}
 	off := maps.Clone(d.failure) // includes WebSocket routes that are disabled
 	off["text/plain"] = nil
-	var list []openapi.Operation
+	list := []openapi.Operation{{
+		Method: http.MethodGet, Path: activity.Path, Tag: "streams", Summary: "Read what has happened on the platform, a line for each call, trigger and error",
+		Params:  []openapi.Param{openapi.Query("follow", "If true, the response continues with what happens.", yesNo)},
+		Answers: d.answers([]int{400, 429, 503}, openapi.Answers(http.StatusOK, openapi.Content{typeLines: nil})),
+	}}
 	for _, r := range streamRoutes {
 		list = append(list, openapi.Operation{
 			Method: http.MethodGet, Path: r.path + "/events", Tag: "streams", Summary: "Watch changes as server-sent events",

@@ -61,9 +61,9 @@ func appendEntries(buf []byte, entries []object.Entry, preview int) []byte {
 		if i > 0 {
 			buf = append(buf, ',')
 		}
-		size := len(e.Data)
+		size := max(len(e.Data), e.Size)
 		if preview >= 0 {
-			e.Data = e.Data[:min(size, preview)]
+			e.Data = e.Data[:min(len(e.Data), preview)]
 		}
 		buf = appendEntryJSON(buf, &e)
 		if preview >= 0 {

@@ -22,7 +22,7 @@ var (
 )
 
 // listingParams are the parameters of a listing. It ignores others.
-var listingParams = slices.Concat(queryParams, []string{"count", "group", "prefix", "limit", "cursor", "values"})
+var listingParams = slices.Concat(queryParams, []string{"count", "group", "prefix", "limit", "cursor", "skip", "row", "values"})
 
 // checkNames refuses a parameter that differs from a known one by a letter. It would be ignored like
 // all others, so that the answer had more than meant, or the present instead of the past.
@@ -143,7 +143,7 @@ type groupDocument struct {
 // sendSummary answers with numbers about the objects that match.
 func (x *exchange) sendSummary(from odgm.Reads, partition int) error {
 	query := x.r.URL.Query()
-	for _, name := range []string{"sort", "fields", "values", "cursor", "limit"} {
+	for _, name := range []string{"sort", "fields", "values", "cursor", "skip", "row", "limit"} {
 		if query.Has(name) {
 			return fault.New(fault.InvalidArgument, "parameter %s: it selects objects, but %s asks for numbers about them", name, strings.Join(slices.DeleteFunc(
 				slices.Clone(summaryParams), func(name string) bool { return !query.Has(name) }), ", "))

@@ -25,6 +25,7 @@ import (
 	"github.com/hpcclab/oaas-go/internal/openapi"
 	"github.com/hpcclab/oaas-go/internal/openapi/conform"
 	"github.com/hpcclab/oaas-go/odgm"
+	"github.com/hpcclab/oaas-go/odgm/activity"
 	"github.com/hpcclab/oaas-go/odgm/call"
 	"github.com/hpcclab/oaas-go/odgm/engine/backend"
 	"github.com/hpcclab/oaas-go/odgm/object"
@@ -131,6 +132,7 @@ type rig struct {
 	gateway  *Gateway
 	registry *prometheus.Registry
 	log      *bytes.Buffer
+	activity activity.Log // of a grid in this process
 	listener net.Listener
 	base     string
 	client   *http.Client
@@ -183,15 +185,17 @@ func newRig(t testing.TB, opt rigOptions) *rig {
 		opt.cfg(&cfg)
 	}
 	grid := Grid(r.grid)
+	happened := func(context.Context, bool) (*activity.Log, error) { return &r.activity, nil }
 	if remotetest.Remotely() {
-		grid = remotetest.Link(t, r.grid)
+		link := remotetest.Link(t, r.grid)
+		grid, happened = link, link.Activity
 	}
 	if opt.wrap != nil {
 		grid = opt.wrap(grid)
 	}
 	entrance, _ := grid.(auth.Entrance) // if it is guarded
 	logger := slog.New(slog.NewTextHandler(r.log, &slog.HandlerOptions{Level: slog.LevelWarn}))
-	if r.gateway, err = New(grid, cfg, Options{Logger: logger, Registry: r.registry, Entrance: entrance, Mount: opt.mount}); err != nil {
+	if r.gateway, err = New(grid, cfg, Options{Logger: logger, Registry: r.registry, Entrance: entrance, Activity: happened, Mount: opt.mount}); err != nil {
 		t.Fatal(err)
 	}
 	r.listen()

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/hpcclab/oaas-go/internal/mux"
+	"github.com/hpcclab/oaas-go/odgm/activity"
 )
 
 // Paths that several routes share.
@@ -34,6 +35,7 @@ var dataRoutes = append([]dataRoute{
 	{http.MethodGet, "/api/class", listClasses},
 	{http.MethodGet, pathClass + "/triggers", listTriggers},
 	{http.MethodGet, pathClass + "/indexes", listIndexes},
+	{http.MethodGet, pathClass + "/call-stats", listCallStats},
 	{http.MethodGet, pathClass + "/timers", listSchedules},
 	{http.MethodGet, pathClass + "/bulk-calls", listBulks},
 	{http.MethodPost, pathShard + "/invokes/:func", invokeFunction},
@@ -101,6 +103,9 @@ func (g *Gateway) addRoutes(metrics http.Handler) {
 		if g.cfg.Streams.WebSocket {
 			data = append(data, dataRoute{http.MethodGet, r.path + "/ws", func(x *exchange) error { return serveSocket(x, r.watch) }})
 		}
+	}
+	if g.activity != nil {
+		data = append(data, dataRoute{http.MethodGet, activity.Path, listActivity})
 	}
 	for _, r := range data {
 		events := strings.HasSuffix(r.path, pathEvents) || strings.HasPrefix(r.path, pathDevices)

@@ -93,7 +93,7 @@ func (g *Grid) admit(cls *Class, c *call.Call, from *origin) error {
 		}
 	}
 	if c.Caller = from.caller; c.Caller != external {
-		c.Client = ""
+		c.Client, c.Subject, c.Issuer = "", "", ""
 	}
 	return cls.allows(c.Method, from)
 }

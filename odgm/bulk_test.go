@@ -150,6 +150,7 @@ func TestBulkCallsFollowObjects(t *testing.T) {
 		if got := progress(t, c.Grid, "test.clock", all.GetId(), true); got != "failed 20: 20 16 4 0" {
 			t.Errorf("objects that were deleted: %s", got)
 		}
+		synctest.Wait() // for deletions that came after the call of their object
 		if left, _, err := c.ListObjects(t.Context(), "test.clock", AnyPartition, object.Page{}); err != nil || len(left) > 0 {
 			t.Errorf("calls have created %v again, %v", left, err)
 		}

@@ -52,6 +52,14 @@ func (g *Grid) InvokeAsync(ctx context.Context, c call.Call, t Target) (*record.
 	return p.async.Submit(ctx, c)
 }
 
+// CallStats returns the statistics of the methods of a class that have been called, sorted by name.
+func (g *Grid) CallStats(_ context.Context, class string) ([]call.Stats, error) {
+	if _, err := g.class(class); err != nil {
+		return nil, err
+	}
+	return g.executor.Stats(class), nil
+}
+
 // prepare returns the partition and the method of a call, checks that the caller may call it, and
 // sets the call's id and object.
 func (g *Grid) prepare(c *call.Call, t Target, from *origin) (*partition, call.Method, error) {

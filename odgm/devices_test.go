@@ -3,6 +3,7 @@ package odgm
 import (
 	"context"
 	"fmt"
+	"maps"
 	"strings"
 	"sync"
 	"testing"
@@ -79,6 +80,7 @@ func withDevice(t *testing.T, c *clockwork, change func(*Class)) {
 		t.Fatal(err)
 	}
 	class.Devices = &Devices{}
+	class.Methods, class.Access = maps.Clone(class.Methods), maps.Clone(class.Access) // the grid uses the old ones
 	class.Methods["reboot"] = call.Method{Name: "reboot", Device: true}
 	class.Methods["quick"] = call.Method{Name: "quick", Device: true, Timeout: 2 * time.Second}
 	if change != nil {

@@ -17,6 +17,7 @@ import (
 	"github.com/hpcclab/oaas-go/broker/eventing"
 
 	"github.com/hpcclab/oaas-go/odgm/call"
+	"github.com/hpcclab/oaas-go/odgm/invoke"
 	"github.com/hpcclab/oaas-go/odgm/object"
 	"github.com/hpcclab/oaas-go/odgm/outbox"
 	"github.com/hpcclab/oaas-go/odgm/record"
@@ -28,6 +29,8 @@ type Delivery struct {
 	Event   *record.Event
 	Err     error
 	Elapsed time.Duration
+	// Dropped reports that the event was for its subscribers, and that there are none.
+	Dropped bool
 }
 
 // eventMetrics counts received and emitted events.
@@ -80,7 +83,7 @@ func (g *Grid) deliver(ctx context.Context, p *partition, ev *record.Event) erro
 	g.events.delay.Observe(begun.Sub(time.Unix(0, ev.GetTime())).Seconds())
 	err := g.deliverOnce(withTrace(ctx, ev.GetTraceparent()), ev)
 	if g.cfg.OnDelivery != nil {
-		g.cfg.OnDelivery(Delivery{Event: ev, Err: err, Elapsed: time.Since(begun)})
+		g.cfg.OnDelivery(Delivery{Event: ev, Err: err, Elapsed: time.Since(begun), Dropped: err == nil && g.isForSubscribers(ev.GetTarget())})
 	}
 	if err != nil && (isPermanent(err) || g.meetsDamage(ev.GetTarget(), err)) {
 		return outbox.Final(err)
@@ -237,6 +240,16 @@ func (g *Grid) deliverCall(ctx context.Context, ev *record.Event, change *change
 	}
 	_, err = g.invoke(ctx, c, at, from)
 	return err
+}
+
+// IsDelivery reports whether a call is the attempt of another grid to deliver an event.
+func (g *Grid) IsDelivery(c call.Call) bool {
+	by, chained := c.Chain.Caller()
+	if !chained || !invoke.ByPlatform(by) {
+		return false
+	}
+	_, proven, _ := g.executor.Caller(c.Chain) // who proves nothing is a client, whatever its chain says
+	return proven
 }
 
 // has reports whether a class is deployed here.

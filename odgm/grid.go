@@ -276,7 +276,8 @@ func (g *Grid) Classes() []Class {
 	return classes
 }
 
-// Class returns a deployed class.
+// Class returns a deployed class. Its maps and slices are those of the grid, so they must not be
+// changed.
 func (g *Grid) Class(name string) (Class, error) {
 	c, err := g.class(name)
 	if err != nil {

@@ -97,6 +97,26 @@ func (r reads) ListObjects(ctx context.Context, class string, number int, page o
 	if page.Prefix, err = object.NormalizePrefix(page.Prefix); err != nil {
 		return nil, nil, err
 	}
+	if cursor, ok := page.Place(); ok {
+		row, err := place(ctx, count, number, at, cursor)
+		return nil, object.RowCursor(row), err
+	}
+	if row, ok := page.Row(); ok {
+		if page.Prefix != "" {
+			return nil, nil, fault.New(fault.InvalidArgument, "a listing of the ids with a prefix cannot begin at a row")
+		}
+		first, end := 0, count
+		if number != AnyPartition {
+			first, end = number, number+1
+		}
+		part, id, err := seek(ctx, first, end, at, row)
+		if id == nil || err != nil {
+			return nil, nil, err
+		}
+		if page.Cursor = id; number == AnyPartition {
+			page.Cursor = append(binary.BigEndian.AppendUint16(nil, uint16(part)), id...)
+		}
+	}
 	if number == AnyPartition {
 		return listAll(ctx, count, at, page)
 	}
@@ -108,6 +128,53 @@ func (r reads) ListObjects(ctx context.Context, class string, number int, page o
 		return nil, nil, err
 	}
 	return s.ListObjects(ctx, page)
+}
+
+// seek returns the partition and the id of the object at a row of the partitions from first to end; no
+// id if there are fewer objects.
+func seek(ctx context.Context, first, end int, at func(int) (*shard.Shard, error), row uint64) (part int, id []byte, err error) {
+	for part = first; part < end; part++ {
+		s, err := at(part)
+		if err != nil {
+			return 0, nil, err
+		}
+		id, objects, err := s.IDAt(ctx, row)
+		if id != nil || err != nil {
+			return part, id, err
+		}
+		row -= min(row, objects)
+	}
+	return 0, nil, nil
+}
+
+// place returns the row at which the page with a cursor begins.
+func place(ctx context.Context, count, number int, at func(int) (*shard.Shard, error), cursor []byte) (row uint64, err error) {
+	part := max(number, 0)
+	if number == AnyPartition && len(cursor) > 0 {
+		if number, cursor, err = splitCursor(cursor, count); err != nil {
+			return 0, err
+		}
+		for ; part < number; part++ {
+			s, err := at(part)
+			if err != nil {
+				return 0, err
+			}
+			_, objects, err := s.IDAt(ctx, math.MaxUint64)
+			if err != nil {
+				return 0, err
+			}
+			row += objects
+		}
+	}
+	s, err := at(part)
+	if err != nil {
+		return 0, err
+	}
+	if err := checkCursor(cursor); err != nil {
+		return 0, err
+	}
+	before, err := s.RowOf(ctx, cursor)
+	return row + before, err
 }
 
 // checkCursor returns an error if a cursor cannot come from a listing: a cursor is the id or key at
@@ -128,11 +195,10 @@ func listAll(ctx context.Context, count int, at func(int) (*shard.Shard, error),
 	rows := page.Rows()
 	first := 0
 	if len(page.Cursor) > 0 {
-		if len(page.Cursor) < 2 || int(binary.BigEndian.Uint16(page.Cursor)) >= count {
-			return nil, nil, fault.New(fault.InvalidArgument, "the cursor is not from this listing; start again without it")
+		var err error
+		if first, page.Cursor, err = splitCursor(page.Cursor, count); err != nil {
+			return nil, nil, err
 		}
-		first = int(binary.BigEndian.Uint16(page.Cursor))
-		page.Cursor = page.Cursor[2:]
 		if err := checkCursor(page.Cursor); err != nil {
 			return nil, nil, err
 		}
@@ -158,6 +224,14 @@ func listAll(ctx context.Context, count int, at func(int) (*shard.Shard, error),
 		}
 	}
 	return metas, nil, nil
+}
+
+// splitCursor returns the number of the partition, and the partition's own cursor.
+func splitCursor(cursor []byte, count int) (number int, own []byte, err error) {
+	if len(cursor) < 2 || int(binary.BigEndian.Uint16(cursor)) >= count {
+		return 0, nil, fault.New(fault.InvalidArgument, "the cursor is not from this listing; start again without it")
+	}
+	return int(binary.BigEndian.Uint16(cursor)), cursor[2:], nil
 }
 
 func (g *Grid) shardOf(t Target) (*shard.Shard, object.Ref, error) {

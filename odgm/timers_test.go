@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"slices"
 	"strings"
@@ -256,6 +257,7 @@ func TestFailingTimerDelaysOthers(t *testing.T) {
 		}
 		look := class.Methods["look"]
 		look.ReadOnly = true
+		class.Methods = maps.Clone(class.Methods) // the grid uses the old ones
 		class.Methods["look"] = look
 		deploy(t, c.Grid, class)
 		c.set("o", function.Timer{Name: "fail", In: "10s"})

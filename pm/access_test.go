@@ -66,7 +66,7 @@ func TestRolesOfRoutes(t *testing.T) {
 			want = auth.None
 		case strings.HasPrefix(rt.path, pathAccess):
 			want = auth.Operator
-		case rt.method == "GET" && !strings.HasPrefix(rt.path, pathScripts):
+		case rt.method == "GET" && !strings.HasPrefix(rt.path, pathScripts) && rt.path != pathOutput:
 			want = auth.Viewer
 		}
 		if rt.role != want {

@@ -112,6 +112,8 @@ type FunctionStatus struct {
 	// accept calls. They are nil if they are unknown or if the function has no pods of its own.
 	Replicas      *uint32 `json:"replicas,omitempty"`
 	ReadyReplicas *uint32 `json:"ready_replicas,omitempty"`
+	// ColdStarts is how often the function got an instance while it had none.
+	ColdStarts uint32 `json:"cold_starts,omitempty"`
 	// Revisions are the revisions that receive calls, if the environment distinguishes revisions.
 	Revisions []RevisionStatus `json:"revisions,omitempty"`
 }
@@ -158,6 +160,8 @@ type Health struct {
 	NodeCount    *uint32  `json:"node_count"`
 	ReadyNodes   *uint32  `json:"ready_nodes"`
 	Availability *float64 `json:"availability"`
+	// Message says why the status is unknown.
+	Message string `json:"message,omitempty"`
 }
 
 // gateway is an Environment that knows the address of its gateway.

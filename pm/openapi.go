@@ -6,6 +6,7 @@ import (
 
 	"github.com/hpcclab/oaas-go/api/opackage"
 	"github.com/hpcclab/oaas-go/auth"
+	"github.com/hpcclab/oaas-go/dev/control"
 	"github.com/hpcclab/oaas-go/internal/openapi"
 )
 
@@ -196,6 +197,15 @@ func (d documenter) classes() []openapi.Operation {
 		{
 			Method: http.MethodGet, Path: Prefix + "/functions", Tag: "classes", Summary: "List the functions of all packages",
 			Params: paged(filterParam), Answers: d.answers(gives[[]opackage.Function](d), 400),
+		},
+		{
+			Method: http.MethodGet, Path: pathOutput, Tag: "classes", Summary: "Read what a function, named PACKAGE-KEY, prints, as a JSON document for each line",
+			Params: []openapi.Param{
+				openapi.Query("tail", "Maximum number of lines at the beginning; without it, 1000.", count),
+				openapi.Query("follow", "If true, the response continues with new lines.", yesNo),
+				openapi.Query("env", "Only what the function prints in this environment.", text),
+			},
+			Answers: d.answers(openapi.Answers(http.StatusOK, openapi.Content{control.ContentType: nil}), 400, 404, 503),
 		},
 	}
 }

@@ -12,6 +12,9 @@ import (
 // ProxyPrefix is the prefix of the paths that are forwarded to a gateway.
 const ProxyPrefix = "/api/gateway"
 
+// pathActivity is what happens on the platform, which gateways know.
+const pathActivity = Prefix + "/activity"
+
 // proxyMethods are the methods that the proxy forwards.
 var proxyMethods = []string{http.MethodGet, http.MethodHead, http.MethodPost, http.MethodPut, http.MethodPatch, http.MethodDelete}
 
@@ -28,7 +31,7 @@ func ProxyRoutes(handle func(method, path string, h http.Handler), gateway func(
 			refuseProxied(w, fault.New(fault.NotFound, "Cluster not found: %s", env))
 		case next == nil:
 			refuseProxied(w, fault.New(fault.Unavailable, "Gateway proxy not configured. Set GATEWAY_URL environment variable."))
-		case strings.HasPrefix(path, ProxyPrefix) || strings.HasPrefix(path, Prefix):
+		case strings.HasPrefix(path, ProxyPrefix) || strings.HasPrefix(path, Prefix) && path != pathActivity:
 			refuseProxied(w, fault.New(fault.NotFound, "%s is not a path of a gateway", path))
 		default:
 			hand(next, w, r, path)

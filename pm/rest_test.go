@@ -139,6 +139,8 @@ func TestBadInput(t *testing.T) {
 		{"GET", "/deployments/none", "", 404, "NOT_FOUND", "Deployment not found: none"},
 		{"GET", "/classes?offset=-1", "", 400, "INVALID_ARGUMENT", `parameter offset: "-1"`},
 		{"GET", "/functions?limit=1e3", "", 400, "INVALID_ARGUMENT", `parameter limit: "1e3"`},
+		{"GET", "/functions/shop-none/logs", "", 404, "NOT_FOUND", "Function not found: shop-none"},
+		{"GET", "/functions/shop-add/logs?tail=all", "", 400, "INVALID_ARGUMENT", `parameter tail: "all"`},
 		{"GET", "/artifacts?limit=99999999999", "", 400, "INVALID_ARGUMENT", `parameter limit: "99999999999"`},
 		{"GET", "/scripts/shop/f", "", 503, "UNAVAILABLE", "Script service not configured"},
 		{"GET", "/registry", "", 503, "UNAVAILABLE", "Registry not configured"},

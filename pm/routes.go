@@ -8,6 +8,7 @@ import (
 	"github.com/hpcclab/oaas-go/api/fault"
 	"github.com/hpcclab/oaas-go/api/opackage"
 	"github.com/hpcclab/oaas-go/auth"
+	"github.com/hpcclab/oaas-go/dev/control"
 )
 
 const (
@@ -15,6 +16,7 @@ const (
 	pathDeployment = Prefix + "/deployments/:key"
 	pathArtifact   = Prefix + "/artifacts/:id"
 	pathScripts    = Prefix + "/scripts"
+	pathOutput     = control.OutputPath + "/:name/logs"
 )
 
 // routes lists all routes except for the proxy to the gateway, with the role that each needs.
@@ -48,6 +50,7 @@ var routes = []route{
 	{http.MethodGet, Prefix + "/classes", auth.Viewer, anyPackage, listClasses},
 	{http.MethodDelete, Prefix + "/classes/:name", auth.Developer, classInPath, deleteClass},
 	{http.MethodGet, Prefix + "/functions", auth.Viewer, anyPackage, listFunctions},
+	{http.MethodGet, pathOutput, auth.Developer, functionInPath, getOutput},
 	{http.MethodGet, Prefix + "/topology", auth.Viewer, allPackages, getTopology},
 
 	{http.MethodGet, Prefix + "/artifacts", auth.Viewer, anyPackage, listArtifacts},
@@ -83,6 +86,8 @@ type changed struct {
 	Warnings []opackage.Problem `json:"warnings,omitempty"`
 	// FailedEnvs holds the errors of environments that do not run a deployment while others do.
 	FailedEnvs map[string]string `json:"failed_envs,omitempty"`
+	// Deployments are those in the document of a package, which are not applied with it.
+	Deployments []opackage.Deployment `json:"deployments,omitempty"`
 }
 
 func listPackages(x *exchange) error {
@@ -113,7 +118,7 @@ func createPackage(x *exchange) error {
 	if err := x.m.CreatePackage(x.r.Context(), p); err != nil {
 		return err
 	}
-	return x.send(http.StatusCreated, changed{ID: p.Name, Status: "created", Message: "Package created successfully", Warnings: x.m.Warnings(p)})
+	return x.send(http.StatusCreated, changed{ID: p.Name, Status: "created", Message: "Package created successfully", Warnings: x.m.Warnings(p), Deployments: p.Deployments})
 }
 
 func getPackage(x *exchange) error {
@@ -135,7 +140,7 @@ func updatePackage(x *exchange) error {
 	if err := x.m.UpdatePackage(x.r.Context(), p); err != nil {
 		return err
 	}
-	return x.send(http.StatusOK, changed{ID: p.Name, Status: "updated", Message: "Package updated successfully", Warnings: x.m.Warnings(p)})
+	return x.send(http.StatusOK, changed{ID: p.Name, Status: "updated", Message: "Package updated successfully", Warnings: x.m.Warnings(p), Deployments: p.Deployments})
 }
 
 func deletePackage(x *exchange) error {

@@ -256,7 +256,7 @@ func (m *Manager) health(ctx context.Context, env Environment) Health {
 	h, err := env.Health(ctx)
 	if err != nil {
 		m.log.Warn("environment does not respond", "environment", env.Name(), "error", err)
-		return Health{ClusterName: env.Name(), Status: UnknownHealth, LastSeen: m.timestamp()}
+		return Health{ClusterName: env.Name(), Status: UnknownHealth, LastSeen: m.timestamp(), Message: err.Error()}
 	}
 	return h
 }

@@ -254,7 +254,9 @@ type FunctionStatus struct {
 	Replicas      *uint32 `protobuf:"varint,100,opt,name=replicas,proto3,oneof" json:"replicas,omitempty"`
 	ReadyReplicas *uint32 `protobuf:"varint,101,opt,name=ready_replicas,json=readyReplicas,proto3,oneof" json:"ready_replicas,omitempty"`
 	// The revisions of a Knative Service that receive calls.
-	Revisions     []*RevisionStatus `protobuf:"bytes,102,rep,name=revisions,proto3" json:"revisions,omitempty"`
+	Revisions []*RevisionStatus `protobuf:"bytes,102,rep,name=revisions,proto3" json:"revisions,omitempty"`
+	// How often the function got a pod while it had none.
+	ColdStarts    uint32 `protobuf:"varint,103,opt,name=cold_starts,json=coldStarts,proto3" json:"cold_starts,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -378,6 +380,13 @@ func (x *FunctionStatus) GetRevisions() []*RevisionStatus {
 		return x.Revisions
 	}
 	return nil
+}
+
+func (x *FunctionStatus) GetColdStarts() uint32 {
+	if x != nil {
+		return x.ColdStarts
+	}
+	return 0
 }
 
 // A revision of a function with its share of the calls.
@@ -674,7 +683,7 @@ const file_api_control_runtime_proto_rawDesc = "" +
 	"\x13observed_generation\x18e \x01(\x03R\x12observedGeneration\x12\x16\n" +
 	"\x06failed\x18f \x01(\bR\x06failedB\n" +
 	"\n" +
-	"\b_message\"\xcc\x04\n" +
+	"\b_message\"\xed\x04\n" +
 	"\x0eFunctionStatus\x12!\n" +
 	"\ffunction_key\x18\x01 \x01(\tR\vfunctionKey\x12\x18\n" +
 	"\aservice\x18\x02 \x01(\tR\aservice\x12\x12\n" +
@@ -689,7 +698,9 @@ const file_api_control_runtime_proto_rawDesc = "" +
 	" \x01(\tH\x04R\x12lastTransitionTime\x88\x01\x01\x12\x1f\n" +
 	"\breplicas\x18d \x01(\rH\x05R\breplicas\x88\x01\x01\x12*\n" +
 	"\x0eready_replicas\x18e \x01(\rH\x06R\rreadyReplicas\x88\x01\x01\x12:\n" +
-	"\trevisions\x18f \x03(\v2\x1c.oaas.runtime.RevisionStatusR\trevisionsB\x0f\n" +
+	"\trevisions\x18f \x03(\v2\x1c.oaas.runtime.RevisionStatusR\trevisions\x12\x1f\n" +
+	"\vcold_starts\x18g \x01(\rR\n" +
+	"coldStartsB\x0f\n" +
 	"\r_observed_urlB\b\n" +
 	"\x06_readyB\t\n" +
 	"\a_reasonB\n" +

@@ -37,6 +37,15 @@ func clientOf(ctx context.Context) string {
 	return strings.ToValidUTF8(c.String(), "\uFFFD")
 }
 
+// identify says in a call who makes it, if that is a client that is known.
+func identify(ctx context.Context, c *call.Call) {
+	c.Client, c.Subject, c.Issuer = clientOf(ctx), "", ""
+	if c.Client != "" {
+		of := auth.From(ctx)
+		c.Subject, c.Issuer = strings.ToValidUTF8(of.Subject, "\uFFFD"), of.Issuer
+	}
+}
+
 // touched returns the entries that a change sets or deletes, of which only the keys matter.
 func touched(change object.Change) []object.Entry {
 	all := slices.Clip(change.Puts)
@@ -231,7 +240,7 @@ func (g *Grid) Invoke(ctx context.Context, c call.Call, t odgm.Target) (call.Ans
 	if g.note(ctx, auth.ActionCall, t, c.Method, err); err != nil {
 		return call.Answer{}, err
 	}
-	c.Client = clientOf(ctx)
+	identify(ctx, &c)
 	return g.inner.Invoke(ctx, c, t)
 }
 
@@ -247,7 +256,7 @@ func (g *Grid) InvokeAsync(ctx context.Context, c call.Call, t odgm.Target) (*re
 	if g.note(ctx, auth.ActionCall, t, c.Method, err); err != nil {
 		return nil, err
 	}
-	c.Client = clientOf(ctx)
+	identify(ctx, &c)
 	return g.inner.InvokeAsync(ctx, c, t)
 }
 
@@ -310,13 +319,18 @@ func (g *Grid) mayHaveOf(ctx context.Context, class string, partition int, inv *
 		}
 		return err
 	}
+	return g.mayCall(ctx, calledBy(inv, class, partition), inv.GetMethod())
+}
+
+// calledBy returns the object of an asynchronous call.
+func calledBy(inv *record.Invocation, class string, partition int) odgm.Target {
 	if partition == odgm.AnyPartition { // the id begins with it
 		text, _, _ := strings.Cut(inv.GetId(), ".")
 		if number, err := strconv.Atoi(text); err == nil {
 			partition = number
 		}
 	}
-	return g.mayCall(ctx, odgm.Target{Class: class, Partition: partition, ID: inv.GetObject()}, inv.GetMethod())
+	return odgm.Target{Class: class, Partition: partition, ID: inv.GetObject()}
 }
 
 // limits reports whether toCall has limited a bulk call to the objects of the right.
@@ -341,50 +355,75 @@ func (g *Grid) Cancel(ctx context.Context, class string, partition int, id strin
 	return g.inner.Cancel(ctx, class, partition, id)
 }
 
-// Bulks implements [Inner]. It returns those whose results the caller may have.
+// Bulks implements [Inner]. It returns those of which the caller may know.
 func (g *Grid) Bulks(ctx context.Context, class string) ([]*record.Invocation, error) {
 	if _, err := g.rights(ctx, invocation, whole(class)); err != nil {
 		return nil, err
 	}
 	all, err := g.inner.Bulks(ctx, class)
-	return g.mine(ctx, class, all), err
+	return g.mine(ctx, whole(class), all), err
 }
 
-// BulkCalls implements [Inner]. It returns those whose results the caller may have.
+// BulkCalls implements [Inner]. It returns those of which the caller may know.
 func (g *Grid) BulkCalls(ctx context.Context, class, bulk string, state record.InvocationState, cursor string, limit int) ([]*record.Invocation, string, error) {
 	if _, err := g.mayHave(ctx, class, odgm.AnyPartition, bulk); err != nil {
 		return nil, "", err
 	}
 	calls, next, err := g.inner.BulkCalls(ctx, class, bulk, state, cursor, limit)
-	return g.mine(ctx, class, calls), next, err
+	return g.mine(ctx, whole(class), calls), next, err
 }
 
-// mine returns the asynchronous calls whose results the caller may have.
-func (g *Grid) mine(ctx context.Context, class string, calls []*record.Invocation) []*record.Invocation {
+// CallStats implements [Inner].
+func (g *Grid) CallStats(ctx context.Context, class string) ([]call.Stats, error) {
+	if err := g.may(ctx, read, class); err != nil {
+		return nil, err
+	}
+	return g.inner.CallStats(ctx, class)
+}
+
+// mine returns the asynchronous calls of which the caller may know: those whose results it may have,
+// if it has made them itself or may read their objects. They are those of an object, a partition or a
+// class.
+func (g *Grid) mine(ctx context.Context, of odgm.Target, calls []*record.Invocation) []*record.Invocation {
 	if g.authority.Open() {
 		return calls
 	}
-	return slices.DeleteFunc(calls, func(inv *record.Invocation) bool { return g.mayHaveOf(ctx, class, odgm.AnyPartition, inv) != nil })
+	type about struct {
+		object odgm.Target
+		method string
+	}
+	c, judged := auth.From(ctx), map[about]struct{ has, reads bool }{}
+	return slices.DeleteFunc(calls, func(inv *record.Invocation) bool {
+		if inv.GetBulk() != nil {
+			return g.mayHaveOf(ctx, of.Class, odgm.AnyPartition, inv) != nil
+		}
+		t := odgm.Target{Class: of.Class, Partition: of.Partition, ID: inv.GetObject()}
+		if of.ID == "" && inv.GetUnique() { // an id that the caller has chosen does not tell the partition
+			t = calledBy(inv, of.Class, of.Partition)
+		}
+		may, known := judged[about{t, inv.GetMethod()}]
+		if !known {
+			may.has, may.reads = g.mayCall(ctx, t, inv.GetMethod()) == nil, g.mayRead(ctx, t)
+			judged[about{t, inv.GetMethod()}] = may
+		}
+		own := c.Known() && inv.GetSubject() == c.Subject && inv.GetIssuer() == c.Issuer
+		return !may.has || !may.reads && !own
+	})
 }
 
-// PendingCalls implements [Inner]: a call is for those who may call its method.
+// mayRead reports whether the caller may read an object or, without one, what it says of the class.
+func (g *Grid) mayRead(ctx context.Context, t odgm.Target) bool {
+	mine, err := g.rights(ctx, read, t)
+	return err == nil && g.holds(ctx, mine.read, func() string { return "" }, t) == nil
+}
+
+// PendingCalls implements [Inner].
 func (g *Grid) PendingCalls(ctx context.Context, t odgm.Target, cursor string, limit int) ([]*record.Invocation, string, error) {
 	if err := g.mayAsk(ctx, t.Class); err != nil {
 		return nil, "", err
 	}
 	calls, next, err := g.inner.PendingCalls(ctx, t, cursor, limit)
-	if g.authority.Open() || t.ID == "" {
-		return g.mine(ctx, t.Class, calls), next, err
-	}
-	refused := map[string]error{} // by method
-	return slices.DeleteFunc(calls, func(inv *record.Invocation) bool {
-		why, judged := refused[inv.GetMethod()]
-		if !judged {
-			why = g.mayCall(ctx, t, inv.GetMethod())
-			refused[inv.GetMethod()] = why
-		}
-		return why != nil
-	}), next, err
+	return g.mine(ctx, t, calls), next, err
 }
 
 // Timers implements [Inner].

@@ -32,6 +32,7 @@ type Inner interface {
 	Bulks(ctx context.Context, class string) ([]*record.Invocation, error)
 	BulkCalls(ctx context.Context, class, bulk string, state record.InvocationState, cursor string, limit int) ([]*record.Invocation, string, error)
 	PendingCalls(ctx context.Context, t odgm.Target, cursor string, limit int) ([]*record.Invocation, string, error)
+	CallStats(ctx context.Context, class string) ([]call.Stats, error)
 	Timers(ctx context.Context, t odgm.Target, name string) ([]*record.NamedTimer, error)
 	SetTimer(ctx context.Context, t odgm.Target, timer function.Timer, opt odgm.WriteOptions) (set *record.NamedTimer, existed bool, err error)
 	Past(ctx context.Context, t odgm.Target, at object.Moment, sel object.Selector) (object.Object, object.Ref, error)

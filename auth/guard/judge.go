@@ -21,6 +21,7 @@ const (
 	invocation // of a public method; the grid itself guards all others
 	sending    // of events to the subscriptions of a class
 	operation  // with what the platform could not deliver
+	following  // of all that happens
 )
 
 // actions has the text of each action for errors, and the role that permits it without a rule.
@@ -30,6 +31,7 @@ var actions = [...]struct {
 }{
 	read: {"read", auth.Viewer}, write: {"write", auth.Invoker}, invocation: {"call methods of", auth.Viewer},
 	sending: {"send events to", auth.Invoker}, operation: {"handle the dead letters of", auth.Developer},
+	following: {"follow what happens in", auth.Developer},
 }
 
 // judge decides who may do what.

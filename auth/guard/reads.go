@@ -166,6 +166,10 @@ func (r reads) ListObjects(ctx context.Context, class string, partition int, pag
 	if !mine.read.depends() {
 		return r.from.ListObjects(ctx, class, partition, page)
 	}
+	_, fromRow := page.Row()
+	if _, toRow := page.Place(); fromRow || toRow {
+		return nil, nil, fault.New(fault.InvalidArgument, "%s may read some objects of class %s, and cannot skip any, or learn their rows", auth.From(ctx), class)
+	}
 	found, next, err := r.from.Query(ctx, class, partition, odgm.Query{Where: mine.read.Filter.String(), Prefix: page.Prefix, Limit: page.Rows(), Cursor: page.Cursor})
 	metas := make([]object.Meta, len(found))
 	for i := range found {

@@ -111,6 +111,10 @@ func TestReadsByRules(t *testing.T) {
 	if slices.Sort(ids); err != nil || fmt.Sprint(ids) != "[a1 a2 p1]" {
 		t.Errorf("alice lists %v, %v", ids, err)
 	}
+	_, _, err = w.ListObjects(alice, "iot.lamp", odgm.AnyPartition, object.Page{Cursor: object.RowCursor(1)})
+	if fault.CodeOf(err) != fault.InvalidArgument || !strings.Contains(err.Error(), "alice may read some objects of class iot.lamp, and cannot skip any") {
+		t.Errorf("alice skips an object: %v", err)
+	}
 }
 
 func TestQueriesByRules(t *testing.T) {

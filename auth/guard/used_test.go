@@ -264,3 +264,42 @@ func TestStreamWithOldRules(t *testing.T) {
 		}
 	}
 }
+
+// Who may call the methods of all objects, but not read them, learns nothing of the calls of others.
+func TestCallsOfHiddenObjects(t *testing.T) {
+	w := newWorld(t, func(c *odgm.Class) { c.Rights = &opackage.Access{Read: isOwner} })
+	w.put("a1", "owner", "alice")
+	for _, who := range []string{"alice", "bob"} {
+		if _, err := w.InvokeAsync(w.as(who), call.Call{Method: "blink", Delay: time.Hour}, at("iot.lamp", "a1")); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for who, want := range map[string]int{"alice": 2, "bob": 1, "viewer": 0, "operator": 2} {
+		for _, of := range []odgm.Target{at("iot.lamp", "a1"), whole("iot.lamp")} {
+			if calls, _, err := w.PendingCalls(w.as(who), of, "", 10); err != nil || len(calls) != want {
+				t.Errorf("%s knows of the calls %v of %s, %v; want %d", who, calls, nameOf(of), err, want)
+			}
+		}
+	}
+}
+
+// Calls whose ids the caller has chosen are listed, too, whatever number an id begins with.
+func TestCallsWithOwnIDs(t *testing.T) {
+	w := newWorld(t, func(c *odgm.Class) { c.Rights = &opackage.Access{Read: isOwner, Call: isOwner} })
+	for _, object := range []string{"a1", "a2"} { // in two partitions
+		w.put(object, "owner", "alice")
+		for _, id := range []string{"0", "1", "7.x", "order"} {
+			if _, err := w.InvokeAsync(w.as("alice"), call.Call{Method: "blink", Delay: time.Hour, Invocation: id + object}, at("iot.lamp", object)); err != nil {
+				t.Fatal(err)
+			}
+			if _, err := w.InvokeAsync(w.as("alice"), call.Call{Method: "blink", Delay: time.Hour, Invocation: id + "." + object}, at("iot.lamp", object)); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	for of, want := range map[odgm.Target]int{at("iot.lamp", "a1"): 8, at("iot.lamp", "a2"): 8, whole("iot.lamp"): 16} {
+		if calls, _, err := w.PendingCalls(w.as("alice"), of, "", 100); err != nil || len(calls) != want {
+			t.Errorf("%d calls of %s, %v; want %d", len(calls), nameOf(of), err, want)
+		}
+	}
+}

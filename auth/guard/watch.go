@@ -9,6 +9,7 @@ import (
 
 	"github.com/hpcclab/oaas-go/api/fault"
 	"github.com/hpcclab/oaas-go/api/opackage"
+	"github.com/hpcclab/oaas-go/auth"
 	"github.com/hpcclab/oaas-go/odgm"
 	"github.com/hpcclab/oaas-go/odgm/object"
 	"github.com/hpcclab/oaas-go/odgm/stream"
@@ -253,4 +254,13 @@ func (w *watcher) read(ctx context.Context, at place) (*object.Object, error) {
 			return nil, context.Cause(ctx)
 		}
 	}
+}
+
+// MayFollow returns an error unless the caller may follow what happens in all classes.
+func (g *Grid) MayFollow(ctx context.Context) error {
+	err := g.may(ctx, following, "")
+	if err != nil {
+		g.note(ctx, auth.ActionRead, whole(""), "", err)
+	}
+	return err
 }

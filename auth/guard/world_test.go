@@ -5,6 +5,7 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -31,6 +32,7 @@ type world struct {
 
 	mu    sync.Mutex
 	chain string // that a method of a lamp received last
+	by    string // the client that called it, and its issuer
 }
 
 var secret = []byte("of the chains")
@@ -52,6 +54,7 @@ func newWorld(t testing.TB, change ...func(*odgm.Class)) *world {
 		}
 		w.mu.Lock()
 		w.chain = r.Header.Get(function.HeaderChain)
+		w.by = strings.TrimSpace(r.Header.Get(function.HeaderCaller) + " " + r.Header.Get(function.HeaderCallerIssuer))
 		w.mu.Unlock()
 		rw.Header().Set("Content-Type", form.ReplyType())
 		_, _ = rw.Write(function.EncodeReply(form, &function.Reply{Payload: c.Payload}))

@@ -220,6 +220,11 @@ func failure(resp *http.Response) error {
 		f.Message = fmt.Sprintf("the function answered %d: %s", f.Status, f.Message)
 	case code != "":
 		f.Code = code
+	case f.Message == "404 page not found": // Go's servers say so for paths that they do not have
+		f.Message = "the server at this address does not have what is asked for; want that of a gateway or of oaas dev. " +
+			"A Package Manager has objects below /api/gateway"
+	case f.Status == http.StatusNotFound && f.Message == "NOT FOUND": // gateways say so for such paths
+		f.Message = "the server at this address does not have what is asked for; want that of a Package Manager or of oaas dev"
 	}
 	return f
 }

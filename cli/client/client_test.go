@@ -3,14 +3,17 @@ package client
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/hpcclab/oaas-go/dev/control"
+	"github.com/hpcclab/oaas-go/odgm/activity"
 )
 
 // serve returns a client of a platform that answers with handler.
@@ -58,6 +61,7 @@ func TestFailures(t *testing.T) {
 		"function, JSON":  {409, "FUNCTION_ERROR", `{"error":{"code":"X","message":"full"}}`, "FUNCTION_ERROR", "the function answered 409: full"},
 		"function, text":  {500, "FUNCTION_ERROR", "boom\n", "FUNCTION_ERROR", "the function answered 500: boom"},
 		"somebody else":   {502, "", "<html>", "", "<html>"},
+		"another server":  {404, "", "404 page not found\n", "", "the server at this address does not have what is asked for; want that of a gateway or of oaas dev. A Package Manager has objects below /api/gateway"},
 		"nothing":         {500, "", "", "", "the platform answered 500 Internal Server Error"},
 		"half an answer":  {500, "", `{"error":`, "", `{"error":`},
 		"error is string": {500, "", `{"error":"x"}`, "", "x"},
@@ -127,6 +131,30 @@ func TestStreams(t *testing.T) {
 				t.Errorf("got %+v, %v; want %q", last, err, c.want)
 			}
 		})
+	}
+}
+
+// After a lost connection, Follow leaves out what it has passed on before, but not what another
+// grid, whose clock may be late, has said only now.
+func TestFollowGoesOn(t *testing.T) {
+	line := func(seq int, at, object string) string {
+		return fmt.Sprintf(`{"seq":%d,"time":"2026-01-02T03:04:%s+01:00","kind":"call","object":%q}`+"\n", seq, at, object)
+	}
+	answers := []string{line(1, "05", "a") + line(2, "06", "b"), line(1, "05", "a") + line(2, "05.9", "late") + line(3, "06", "b") + line(4, "07", "c")}
+	cl := serve(t, func(w http.ResponseWriter, _ *http.Request) {
+		_, _ = io.WriteString(w, answers[0])
+		answers = answers[1:]
+	})
+	var got []string
+	enough := errors.New("enough")
+	err := cl.Follow(t.Context(), nil, func(a activity.Activity) error {
+		if got = append(got, a.Object); a.Object == "c" {
+			return enough
+		}
+		return nil
+	})
+	if !errors.Is(err, enough) || !slices.Equal(got, []string{"a", "b", "late", "c"}) {
+		t.Errorf("got %v, %v", got, err)
 	}
 }
 

@@ -82,13 +82,7 @@ func (c *Client) Events(ctx context.Context, w Watch, each func(*Event) error) e
 			return all(ev)
 		}
 	}
-	at, lost := "", false
-	tell := func(err error) {
-		if changed := lost != (err != nil); changed && w.OnConnection != nil {
-			w.OnConnection(err)
-		}
-		lost = err != nil
-	}
+	at, tell := "", onChange(w.OnConnection)
 	for {
 		r.header = map[string]string{"Accept": "text/event-stream", "Last-Event-ID": at}
 		err := c.events(ctx, r, &at, func() { tell(nil) }, each)
@@ -104,6 +98,18 @@ func (c *Client) Events(ctx context.Context, w Watch, each func(*Event) error) e
 			return context.Cause(ctx)
 		case <-time.After(reconnectDelay):
 		}
+	}
+}
+
+// onChange returns a function that passes the state of a connection on if it has changed: the error
+// with which it was lost, or nil if there is one. The function fn may be nil.
+func onChange(fn func(error)) func(error) {
+	lost := false
+	return func(err error) {
+		if changed := lost != (err != nil); changed && fn != nil {
+			fn(err)
+		}
+		lost = err != nil
 	}
 }
 

@@ -20,7 +20,7 @@ func Over(base string, http *http.Client) *Client { return &Client{base: base, h
 // oaas-odgm.
 func (c *Client) Members(ctx context.Context) ([]replica.Status, error) {
 	var all []replica.Status
-	err := c.fetch(ctx, request{method: http.MethodGet, path: control.MembersPath}, &all)
+	err := c.fetch(ctx, c.prove(request{method: http.MethodGet, path: control.MembersPath}), &all)
 	return all, err
 }
 
@@ -36,9 +36,13 @@ func (c *Client) OrderMember(ctx context.Context, member, order string, end bool
 
 // order returns the request for an order to a member.
 func (c *Client) order(method, member, order string) request {
-	r := request{method: method, path: control.MembersPath + path(member, order)}
+	return c.prove(request{method: method, path: control.MembersPath + path(member, order)})
+}
+
+// prove adds to a request to a member that the client has the secret of the platform, if it does.
+func (c *Client) prove(r request) request {
 	if c.Secret != "" {
-		r.header = map[string]string{parts.OrderHeader: parts.Order(c.Secret, method, r.path, time.Now())}
+		r.header = map[string]string{parts.OrderHeader: parts.Order(c.Secret, r.method, r.path, time.Now())}
 	}
 	return r
 }

@@ -10,8 +10,10 @@ import (
 	"net/http"
 	"net/url"
 	"strconv"
+	"time"
 
 	"github.com/hpcclab/oaas-go/dev/control"
+	"github.com/hpcclab/oaas-go/odgm/activity"
 )
 
 // maxLine is the maximum size in bytes of one line of a stream.
@@ -74,21 +76,79 @@ func (c *Client) Functions(ctx context.Context) ([]control.Function, error) {
 	return list, err
 }
 
-// Logs calls each for the last tail lines of a function's log. If follow is true, it continues with
+// Logs calls each for the last tail lines of a function's log, which oaas dev has below
+// [control.FunctionsPath], and a Package Manager below [control.OutputPath]. If follow is true, it continues with
 // new lines until the context is done.
-func (c *Client) Logs(ctx context.Context, function string, follow bool, tail int, each func(control.LogLine) error) error {
+func (c *Client) Logs(ctx context.Context, below, function string, follow bool, tail int, each func(control.LogLine) error) error {
 	return stream(ctx, c, request{
-		method: http.MethodGet, path: control.FunctionsPath + path(function, "logs"),
+		method: http.MethodGet, path: below + path(function, "logs"),
 		query: url.Values{"follow": {strconv.FormatBool(follow)}, "tail": {strconv.Itoa(tail)}},
 	}, each)
 }
 
 // Activity calls each for every activity on the platform. If follow is true, it continues until the
 // context is done.
-func (c *Client) Activity(ctx context.Context, follow bool, each func(control.Activity) error) error {
+func (c *Client) Activity(ctx context.Context, follow bool, each func(activity.Activity) error) error {
 	return stream(ctx, c, request{
-		method: http.MethodGet, path: control.ActivityPath, query: url.Values{"follow": {strconv.FormatBool(follow)}},
+		method: http.MethodGet, path: activity.Path, query: url.Values{"follow": {strconv.FormatBool(follow)}},
 	}, each)
+}
+
+// Follow calls each for every activity that the platform remembers, and then for what happens, until
+// the context is done or each returns an error. After a lost connection it reconnects, and goes on after
+// the last activity. OnConnection is as in [Watch].
+func (c *Client) Follow(ctx context.Context, onConnection func(error), each func(activity.Activity) error) error {
+	r := request{method: http.MethodGet, path: activity.Path, query: url.Values{"follow": {"true"}}}
+	tell, connected, passed := onChange(onConnection), false, latest{has: map[activity.Activity]bool{}}
+	for {
+		resp, err := c.send(ctx, r)
+		if err == nil {
+			connected = true
+			tell(nil)
+			err = eachLine(ctx, c, r, resp, func(a activity.Activity) error {
+				if !passed.add(a) {
+					return nil // it comes again after a lost connection
+				}
+				return each(a)
+			})
+		}
+		if err == nil {
+			err = &cutOff{io.EOF} // the platform is stopping
+		}
+		if ctx.Err() != nil {
+			return context.Cause(ctx)
+		}
+		if !connected || !isResumable(err) {
+			return err
+		}
+		tell(err)
+		select {
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		case <-time.After(reconnectDelay):
+		}
+	}
+}
+
+// latest has the latest activities that a reader got. Their times do not tell which these are, as
+// each grid has a clock of its own.
+type latest struct {
+	has   map[activity.Activity]bool
+	order []activity.Activity
+}
+
+// add reports whether an activity is new.
+func (l *latest) add(a activity.Activity) bool {
+	a.Seq, a.Missed, a.Time = 0, 0, a.Time.UTC() // the numbers differ in each connection
+	if l.has[a] {
+		return false
+	}
+	if len(l.order) == 2*activity.Kept {
+		delete(l.has, l.order[0])
+		l.order = l.order[1:]
+	}
+	l.has[a], l.order = true, append(l.order, a)
+	return true
 }
 
 // stream sends a request and calls each for every line of the answer, which is newline-delimited
@@ -98,6 +158,11 @@ func stream[T any](ctx context.Context, c *Client, r request, each func(T) error
 	if err != nil {
 		return err
 	}
+	return eachLine(ctx, c, r, resp, each)
+}
+
+// eachLine calls each for every line of an answer.
+func eachLine[T any](ctx context.Context, c *Client, r request, resp *http.Response, each func(T) error) error {
 	defer resp.Body.Close()
 	lines := bufio.NewScanner(resp.Body)
 	lines.Buffer(make([]byte, 0, 64<<10), maxLine)

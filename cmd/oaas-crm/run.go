@@ -28,6 +28,7 @@ import (
 	"github.com/hpcclab/oaas-go/crm/nfr"
 	"github.com/hpcclab/oaas-go/crm/rpc"
 	port "github.com/hpcclab/oaas-go/gateway/rpc"
+	pods "github.com/hpcclab/oaas-go/internal/kube"
 	"github.com/hpcclab/oaas-go/internal/process"
 )
 
@@ -103,7 +104,12 @@ func manage(ctx context.Context, cfg *Config, kube *rest.Config, logger *slog.Lo
 		}
 	}
 	stopping := make(chan struct{})
+	api, _, err := rest.DefaultServerUrlFor(kube)
+	if err != nil {
+		return err
+	}
 	server, err := rpc.NewServer(rpc.Config{
+		Logs:   pods.New(api.String(), mgr.GetHTTPClient()),
 		Client: direct, Namespace: cfg.Controller.Namespace, Version: Version, Availability: cfg.Availability, Topology: network.read(),
 		Stopping: stopping, Logger: logger, Registerer: metrics.Registry,
 	})

@@ -27,6 +27,7 @@ import (
 	"github.com/hpcclab/oaas-go/internal/process"
 	"github.com/hpcclab/oaas-go/internal/settings"
 	"github.com/hpcclab/oaas-go/internal/telemetry"
+	"github.com/hpcclab/oaas-go/odgm/activity"
 	"github.com/hpcclab/oaas-go/odgm/remote"
 )
 
@@ -145,11 +146,12 @@ func connect(ctx context.Context, cfg *config, logger *slog.Logger) (err error) 
 		return err
 	}
 	defer log.Stop()
-	return serve(ctx, cfg, guard.New(grid, guard.Options{Authority: authority, ChainSecret: []byte(cfg.ChainSecret), Audit: log.Record}), l, logger)
+	guarded := guard.New(grid, guard.Options{Authority: authority, ChainSecret: []byte(cfg.ChainSecret), Audit: log.Record})
+	return serve(ctx, cfg, guarded, grid, l, logger)
 }
 
-// serve serves all protocols on one port until ctx is done.
-func serve(ctx context.Context, cfg *config, grid *guard.Grid, l net.Listener, logger *slog.Logger) error {
+// serve serves all protocols on one port until ctx is done. The client is what the grid guards.
+func serve(ctx context.Context, cfg *config, grid *guard.Grid, client *remote.Client, l net.Listener, logger *slog.Logger) error {
 	registry := prometheus.NewRegistry()
 	registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	s := openapi.NewSchemas()
@@ -163,7 +165,13 @@ func serve(ctx context.Context, cfg *config, grid *guard.Grid, l net.Listener, l
 		return err
 	}
 	var gw *gateway.Gateway
-	gw, err = gateway.New(grid, cfg.Config, gateway.Options{Logger: logger, Registry: registry, Entrance: grid, Mount: func(handle func(method, path string, h http.Handler)) {
+	follow := func(ctx context.Context, follow bool) (*activity.Log, error) {
+		if err := grid.MayFollow(ctx); err != nil {
+			return nil, err
+		}
+		return client.Activity(ctx, follow)
+	}
+	gw, err = gateway.New(grid, cfg.Config, gateway.Options{Logger: logger, Registry: registry, Entrance: grid, Activity: follow, Mount: func(handle func(method, path string, h http.Handler)) {
 		// These need no credential, or ask for it themselves.
 		open := func(method, path string, h http.Handler) { handle(method, path, mux.Open{Handler: h}) }
 		open(http.MethodGet, "/openapi.json", mux.File("application/json", document))

@@ -28,7 +28,8 @@ import (
 // have this name.
 const modulesDir = "modules.cache"
 
-const about = `oaas-odgm is an object data grid: it has the objects of classes, and runs their methods one at a time.`
+const about = `oaas-odgm is an object data grid: it has the objects of classes, and runs their methods one at a time.
+oaas-odgm tls-proxy takes encrypted calls beside a function; see its --help.`
 
 // Config is the configuration of the process.
 type Config struct {
@@ -47,6 +48,8 @@ type Config struct {
 	Collections deploy.Collections `json:"collections,omitempty"`
 	// Modules configures where WebAssembly modules are loaded from.
 	Modules wasm.StoreConfig `json:"modules"`
+	// FunctionCA is a file with the certificates by which functions of Knative are recognized.
+	FunctionCA string `json:"function_ca,omitempty"`
 	// ChainSecret is shared by processes that trust each other's call chains.
 	ChainSecret string `json:"-"`
 	// Access says who may use the grid, over gRPC and with the keys of OaaS-RS on Zenoh.
@@ -114,6 +117,9 @@ func (c *Config) Settings() settings.List {
 			"secret shared by all grids whose methods or triggers call each other. Without it, calls from "+
 				"other grids to `INTERNAL` and `PRIVATE` methods are refused, and loops of triggers between "+
 				"grids are not detected"),
+		settings.New(&c.FunctionCA, "--function-ca ODGM_FUNCTION_CA",
+			"file with the certificates by which functions are recognized if Knative encrypts calls "+
+				"(`system-internal-tls`); without the file, calls to them are plain text"),
 		settings.New(&c.Values, "ODGM_EVENT_INCLUDE_VALUES",
 			"whether changes contain the new values, unless their class specifies it"),
 	}, c.Access.Settings(), c.Audit.Settings(), eventing.Settings(&c.Sink, &c.SinkOverrides), endpoint.Settings(&c.Publish, &c.Locality), settings.List{

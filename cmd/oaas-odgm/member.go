@@ -201,7 +201,7 @@ func (s *server) standBy(ctx context.Context) (*replica.Term, error) {
 		mux.HandleFunc(route, s.notHere)
 	}
 	s.log.Info("standing by", "address", l.Addr().String())
-	server := &http.Server{Handler: mux, ReadHeaderTimeout: 10 * time.Second}
+	server := &http.Server{Handler: mux, ReadHeaderTimeout: 10 * time.Second, ConnContext: on}
 	ended := make(chan error, 1)
 	go func() { ended <- server.Serve(l) }()
 	select {
@@ -231,10 +231,10 @@ func (s *server) notHere(w http.ResponseWriter, r *http.Request) {
 // to.
 func (s *server) memberRoutes(mux *http.ServeMux) {
 	if s.member == nil {
-		mux.HandleFunc("GET /members", s.onlyMember)
+		mux.Handle("GET /members", s.shown(http.HandlerFunc(s.onlyMember)))
 		return
 	}
-	mux.HandleFunc("GET /members", s.members)
+	mux.Handle("GET /members", s.shown(http.HandlerFunc(s.members)))
 	pages := http.NewCrossOriginProtection() // refuses orders of web pages
 	for _, method := range []string{http.MethodPost, http.MethodDelete} {
 		mux.Handle(method+" /members/{member}/{order}", pages.Handler(s.ordered(s.orderMember)))
@@ -242,30 +242,44 @@ func (s *server) memberRoutes(mux *http.ServeMux) {
 	mux.Handle("POST /members/{name}/recover", pages.Handler(s.ordered(s.recover)))
 }
 
-// ordered admits requests on a protected platform that come from this machine, from somebody who has
-// the platform's secret, or from an operator. On an open platform, it admits all.
+// ordered admits orders to members only from operators; see admits.
 func (s *server) ordered(next http.HandlerFunc) http.Handler {
+	return s.admits(auth.Operator, "orders to members need", next)
+}
+
+// shown lets only viewers read what the grid says of itself; see admits. Class Runtime Managers of
+// earlier releases read it in plain text, as long as that is allowed.
+func (s *server) shown(next http.Handler) http.Handler {
+	if !s.cfg.Access.TLSOnly {
+		return next
+	}
+	return s.admits(auth.Viewer, "members and configuration are for those who have", next)
+}
+
+// admits lets requests pass on a protected platform that come from this machine, from somebody who has
+// the platform's secret, or from a caller with a role. On an open platform, it admits all.
+func (s *server) admits(role auth.Role, wants string, next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		from, err := netip.ParseAddrPort(r.RemoteAddr)
 		local := err == nil && from.Addr().Unmap().IsLoopback()
 		if local || parts.Encrypted(r.Context()) || parts.Ordered(s.cfg.Access.Key, r, time.Now()) {
-			next(w, r)
+			next.ServeHTTP(w, r)
 			return
 		}
 		caller, err := s.authority.Authenticate(r.Context(), auth.OfRequest(r))
-		if err == nil && caller.Role("") < auth.Operator {
+		if err == nil && caller.Role("") < role {
 			code := fault.Unauthenticated
 			if caller.Known() {
 				code = fault.Forbidden
 			}
-			err = fault.New(code, "orders to members need the OAAS_ACCESS_KEY of the platform, which oaas grid reads "+
-				"from the cluster, the token of an operator, or a connection from the member's own machine")
+			err = fault.New(code, "%s the OAAS_ACCESS_KEY of the platform, which oaas grid reads from the cluster, a token with the role %s, "+
+				"or a connection from the member's own machine", wants, role)
 		}
 		if err != nil {
 			backup.Refuse(w, err)
 			return
 		}
-		next(w, r)
+		next.ServeHTTP(w, r)
 	})
 }
 

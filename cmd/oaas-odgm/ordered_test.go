@@ -49,3 +49,38 @@ func TestOrders(t *testing.T) {
 		}
 	}
 }
+
+// TestShown reads what a grid says of itself: functions cannot, unless parts may speak plain text, as
+// those of earlier releases do.
+func TestShown(t *testing.T) {
+	viewer, text := auth.NewToken(auth.Token{Name: "view", Role: auth.Viewer}, time.Now())
+	protected := auth.NewAuthority(auth.Config{})
+	if err := protected.Set(&auth.Document{Protected: true, Tokens: []auth.Token{viewer}}); err != nil {
+		t.Fatal(err)
+	}
+	for _, c := range []struct {
+		name, header, value string
+		authority           *auth.Authority
+		plain               bool
+		want                int
+	}{
+		{name: "open platform", want: http.StatusOK},
+		{name: "a function", authority: protected, want: http.StatusUnauthorized},
+		{name: "a function, while parts may speak plain text", authority: protected, plain: true, want: http.StatusOK},
+		{name: "a viewer", header: "Authorization", value: "Bearer " + text, authority: protected, want: http.StatusOK},
+		{name: "the command line", header: parts.OrderHeader, value: parts.Order("key", http.MethodGet, "/members", time.Now()), authority: protected, want: http.StatusOK},
+	} {
+		s := &server{cfg: newConfig(), authority: c.authority}
+		s.cfg.Access.Key, s.cfg.Access.TLSOnly = "key", !c.plain
+		r := httptest.NewRequest(http.MethodGet, "/members", nil)
+		r.RemoteAddr = "10.0.0.9:4711"
+		if c.header != "" {
+			r.Header.Set(c.header, c.value)
+		}
+		w := httptest.NewRecorder()
+		s.shown(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})).ServeHTTP(w, r)
+		if w.Code != c.want {
+			t.Errorf("%s: got %d %s, want %d", c.name, w.Code, w.Body, c.want)
+		}
+	}
+}

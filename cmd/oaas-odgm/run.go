@@ -27,6 +27,7 @@ import (
 	"github.com/hpcclab/oaas-go/gateway/rpc"
 	"github.com/hpcclab/oaas-go/internal/process"
 	"github.com/hpcclab/oaas-go/odgm"
+	"github.com/hpcclab/oaas-go/odgm/activity"
 	"github.com/hpcclab/oaas-go/odgm/deploy"
 	"github.com/hpcclab/oaas-go/odgm/endpoint"
 	"github.com/hpcclab/oaas-go/odgm/engine/replica"
@@ -36,6 +37,9 @@ import (
 
 // run runs the process until ctx is done, which is an interrupt.
 func run(ctx context.Context, env *process.Environment) error {
+	if len(env.Args) > 0 && env.Args[0] == proxyMode {
+		return runProxy(ctx, env)
+	}
 	cfg := newConfig()
 	if err := env.Configure("oaas-odgm", about, cfg); err != nil {
 		return err
@@ -53,7 +57,7 @@ func run(ctx context.Context, env *process.Environment) error {
 	}
 	s := &server{cfg: cfg, log: logger, readFiles: func() (*deploy.Files, error) {
 		return deploy.ReadFiles(deploy.FilesConfig{
-			Names: cfg.Packages, Taken: cfg.Collections.Names(), Values: cfg.Values, Secret: cfg.Access.Key, Logger: logger,
+			Names: cfg.Packages, Taken: cfg.Collections.Names(), Values: cfg.Values, Secret: cfg.Access.Key, Authority: cfg.FunctionCA, Logger: logger,
 			Modules: func() (deploy.Modules, error) { return wasm.NewModules(store, logger) },
 		})
 	}}
@@ -97,6 +101,7 @@ type server struct {
 	authority *auth.Authority
 	grid      *odgm.Grid
 	guarded   *guard.Grid // the grid for requests that come past a gateway
+	audit     *audit.Log
 	session   *zenoh.Session
 	calls     *remote.Server
 	member    *replica.Member // nil without members
@@ -156,10 +161,12 @@ func (s *server) serve(ctx context.Context, classes []odgm.Class) (err error) {
 		return err
 	}
 	defer closing(others.Close)
+	happened := &activity.Log{}
 	config := odgm.Config{
-		Dir: s.cfg.DataDir, Logger: s.log, Registerer: registry, DefaultSink: s.cfg.Sink, SinkOverrides: s.cfg.SinkOverrides,
+		Dir: s.cfg.DataDir, Logger: happened.Errors(s.log), Registerer: registry, DefaultSink: s.cfg.Sink, SinkOverrides: s.cfg.SinkOverrides,
 		ChainSecret: []byte(s.cfg.ChainSecret), Elsewhere: others,
-		Now: func() time.Time { return time.Now().Add(s.cfg.ClockOffset) },
+		Now:        func() time.Time { return time.Now().Add(s.cfg.ClockOffset) },
+		OnDelivery: happened.Delivered, OnAsyncEnd: happened.AsyncEnded,
 	}
 	if s.term != nil {
 		config.Storage, config.Confirm = s.term, s.term.Confirm
@@ -178,7 +185,8 @@ func (s *server) serve(ctx context.Context, classes []odgm.Class) (err error) {
 		return err
 	}
 	defer log.Stop()
-	s.guarded = guard.New(s.grid, guard.Options{Authority: s.authority, ChainSecret: []byte(s.cfg.ChainSecret), Audit: log.Record})
+	s.audit = log
+	s.guarded = guard.New(activity.Grid{Grid: s.grid, Log: happened}, guard.Options{Authority: s.authority, ChainSecret: []byte(s.cfg.ChainSecret), Audit: log.Record})
 	keys, err := endpoint.Open(ctx, s.session, endpoint.Guarded(s.guarded, s.grid), endpoint.Config{
 		Entrance: s.guarded, Publish: s.cfg.Publish, Locality: s.cfg.Locality, Modules: true, Logger: s.log, Registerer: registry,
 	})
@@ -187,7 +195,7 @@ func (s *server) serve(ctx context.Context, classes []odgm.Class) (err error) {
 	}
 	defer closing(keys.Close)
 	calls, err := remote.NewServer(ctx, s.session, s.grid, remote.ServerConfig{
-		Address: s.address, MaxInFlight: s.cfg.MaxInFlight, Linger: linger, SlowReads: s.term != nil, Logger: s.log,
+		Address: s.address, MaxInFlight: s.cfg.MaxInFlight, Linger: linger, SlowReads: s.term != nil, Activity: happened, Logger: s.log,
 	})
 	if err != nil {
 		return err
@@ -344,14 +352,34 @@ func serveHTTP(ctx context.Context, server *http.Server, l net.Listener, drain t
 // health returns the handler for requests that are not gRPC.
 func (s *server) health(ctx context.Context, registry *prometheus.Registry) http.Handler {
 	mux := healthMux(func(context.Context) (string, error) { return odgm.Readiness(s.grid.Damage()), s.ready(ctx) })
-	mux.Handle("GET /configz", s.files)
-	copies := &backup.Server{Grid: s.grid, Stopping: ctx.Done()}
-	mux.HandleFunc("GET "+backup.SavePath, copies.Save)
-	mux.HandleFunc("POST "+backup.RestorePath, copies.Restore)
+	mux.Handle("GET /configz", s.shown(s.files))
+	copies := &backup.Server{Grid: s.grid, Stopping: ctx.Done(), Audit: s.record}
+	mux.HandleFunc("GET "+backup.SavePath, s.known(copies.Save))
+	mux.HandleFunc("POST "+backup.RestorePath, s.known(copies.Restore))
 	s.memberRoutes(mux)
 	mux.HandleFunc("GET "+remote.LinePath, s.line)
 	mux.Handle("GET /metrics", promhttp.HandlerFor(registry, promhttp.HandlerOpts{}))
 	return mux
+}
+
+// record adds an event to the audit log, unless nobody needs a credential.
+func (s *server) record(ctx context.Context, e auth.Event) {
+	if !s.authority.Open() {
+		s.audit.Record(ctx, e)
+	}
+}
+
+// known has the audit log name the caller of a request that needs no credential, if it has one.
+func (s *server) known(next http.HandlerFunc) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		ctx := auth.Through(r.Context(), "local")
+		if credential := auth.OfRequest(r); credential != "" {
+			if caller, err := s.authority.Authenticate(ctx, credential); err == nil {
+				ctx = auth.With(ctx, caller)
+			}
+		}
+		next(w, r.WithContext(ctx))
+	}
 }
 
 // needsZenoh reports whether clients cannot reach the process unless it is connected to the Zenoh

@@ -55,6 +55,8 @@ func TestExitCodes(t *testing.T) {
 		{"two members", t.Context(), []string{"--members", "a=h:1,b=h:2", "--member", "a", "--data-dir", "d"}, nil, process.BadUsage, "", "2 members: want an odd number"},
 		{"a member twice", t.Context(), []string{"--members", "a=h:1,b=h:2,a=h:3", "--member", "a", "--data-dir", "d"}, nil, process.BadUsage, "", `"a=h:3": another member`},
 		{"another member", t.Context(), []string{"--members", "a=h:1", "--member", "b", "--data-dir", "d"}, nil, process.BadUsage, "", `"b" is not in the list`},
+		{"proxy without a key", t.Context(), []string{"tls-proxy"}, nil, process.BadUsage, "", "OAAS_SIGNATURE_KEY is not set"},
+		{"proxy of no function", t.Context(), []string{"tls-proxy", "--function", "8080"}, map[string]string{"OAAS_SIGNATURE_KEY": "key"}, process.BadUsage, "", `--function="8080": want host:port`},
 		{"interrupted", interrupted, nil, nil, process.Interrupted, "", ""},
 	} {
 		t.Run(c.name, func(t *testing.T) {

@@ -38,6 +38,7 @@ var paths = []struct {
 	{"GET /api/gateway/a//b/../c+e%20", 200, "gateway /a//b/../c+e%20"},
 	{"GET /api/gateway/env/d%65fault/a%20b", 200, "gateway /a%20b"},
 	{"GET /api/gateway/api/v1/x", 404, "/api/v1/x is not a path of a gateway"},
+	{"GET /api/gateway/api/v1/activity?follow=true", 200, "gateway /api/v1/activity?follow=true"},
 	{"GET /api/gateway/a%25b", 200, "gateway /a%25b"},
 	{"GET /v2", 200, "{}"},
 	{"TRACE /v2/x", 404, "there is nothing at /v2/x"},

@@ -26,6 +26,7 @@ import (
 
 	"github.com/hpcclab/oaas-go/api/control"
 	"github.com/hpcclab/oaas-go/broker/topology"
+	"github.com/hpcclab/oaas-go/internal/kube"
 )
 
 // Config configures the services and the limits of the server. Client and Namespace are required.
@@ -36,6 +37,8 @@ type Config struct {
 	Client client.Client
 	// Namespace is the namespace of the ClassRuntimes.
 	Namespace string
+	// Logs reads the logs of pods. Without it, clients cannot see what functions print.
+	Logs *kube.Client
 	// Version is the version of the manager.
 	Version string
 	// Availability, if set, is reported instead of the value that is based on the nodes. It is
@@ -97,6 +100,7 @@ func NewServer(cfg Config) (*grpc.Server, error) {
 	control.RegisterDeploymentServiceServer(s, &deployments{cfg: &cfg})
 	control.RegisterHealthServiceServer(s, &health{watch: watch})
 	control.RegisterCrmInfoServiceServer(s, &info{cfg: &cfg})
+	control.RegisterOutputServiceServer(s, &output{cfg: &cfg})
 	control.RegisterTopologyServiceServer(s, &topologyService{read: cfg.Topology})
 	healthpb.RegisterHealthServer(s, &standardHealth{watch: watch})
 	reflection.Register(s) // both v1 and v1alpha

@@ -122,7 +122,7 @@ func functionsOf(r *classruntime.ClassRuntime) []*control.FunctionStatus {
 		list[i] = &control.FunctionStatus{
 			FunctionKey: f.FunctionKey, Service: f.Service, Port: uint32(max(f.Port, 0)), PredictedUrl: f.PredictedURL, ObservedUrl: f.ObservedURL,
 			Template: f.Template, Ready: f.Ready, Reason: f.Reason, Message: f.Message, LastTransitionTime: f.LastTransitionTime,
-			Replicas: count(f.Replicas), ReadyReplicas: count(f.ReadyReplicas),
+			Replicas: count(f.Replicas), ReadyReplicas: count(f.ReadyReplicas), ColdStarts: *count(&f.ColdStarts),
 		}
 		for _, r := range f.Revisions {
 			list[i].Revisions = append(list[i].Revisions, &control.RevisionStatus{

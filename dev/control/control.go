@@ -15,8 +15,9 @@ import (
 const (
 	ProjectsPath  = "/api/v1/projects"
 	FunctionsPath = "/api/v1/local/functions"
-	ActivityPath  = "/api/v1/activity"
-	StatusPath    = "/api/v1/status"
+	// OutputPath is the path below which Package Managers have what functions print.
+	OutputPath = "/api/v1/functions"
+	StatusPath = "/api/v1/status"
 	// MembersPath is also that of oaas-odgm. Below it are the orders to a member, such as /2/lead.
 	MembersPath = "/members"
 )
@@ -249,45 +250,6 @@ type LogLine struct {
 	// Missed is the number of lines before this one that were dropped because the reader was too
 	// slow.
 	Missed int `json:"missed,omitempty"`
-}
-
-// The kinds of activities.
-const (
-	KindCall     = "call"     // a client or a function called a method or function
-	KindTrigger  = "trigger"  // a trigger or event called a method
-	KindFunction = "function" // an instance started, stopped or crashed
-	KindScale    = "scale"    // the desired number of instances changed
-	KindReload   = "reload"   // a project was deployed, reloaded or deleted
-	KindError    = "error"    // a problem that needs attention
-	KindLog      = "log"      // a function wrote a line
-	KindNode     = "node"     // a node began to lead, started or stopped
-)
-
-// Activity is an event on the platform.
-type Activity struct {
-	Seq  uint64    `json:"seq"`
-	Time time.Time `json:"time"`
-	Kind string    `json:"kind"`
-
-	Class    string `json:"class,omitempty"`
-	Object   string `json:"object,omitempty"`
-	Method   string `json:"method,omitempty"`
-	Function string `json:"function,omitempty"`
-	Package  string `json:"package,omitempty"`
-
-	// Status is the HTTP status of a call.
-	Status  int     `json:"status,omitempty"`
-	Millis  float64 `json:"ms,omitempty"`
-	Message string  `json:"message,omitempty"`
-	// Hint describes how to solve a problem.
-	Hint string `json:"hint,omitempty"`
-	// Trace is the id of the trace (W3C) that a call shares with everything that it causes.
-	Trace string `json:"trace,omitempty"`
-	// Call is the id of the asynchronous call that has ended, by which the platform has its result.
-	Call string `json:"call,omitempty"`
-	// Missed is the number of activities before this one that were dropped because the reader was
-	// too slow.
-	Missed uint64 `json:"missed,omitempty"`
 }
 
 // Status describes the running platform.

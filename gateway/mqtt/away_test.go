@@ -10,7 +10,7 @@ import (
 	"github.com/eclipse/paho.golang/packets"
 	"github.com/eclipse/paho.golang/paho"
 	"github.com/prometheus/client_golang/prometheus"
-	dto "github.com/prometheus/client_model/go"
+	"github.com/prometheus/client_golang/prometheus/testutil"
 
 	"github.com/hpcclab/oaas-go/api/fault"
 	"github.com/hpcclab/oaas-go/odgm"
@@ -125,15 +125,8 @@ func TestWillWhileGridIsAway(t *testing.T) {
 	grid.set(nil)
 	receive[*packets.Puback](c)
 	until(t, "the will is written or given up", func() bool {
-		ended := 0.0
-		for _, outcome := range []string{written, failed} {
-			var m dto.Metric
-			if err := r.server.metrics.received.WithLabelValues(outcome).Write(&m); err != nil {
-				t.Fatal(err)
-			}
-			ended += m.GetCounter().GetValue()
-		}
-		return ended == 2
+		received := r.server.metrics.received
+		return testutil.ToFloat64(received.WithLabelValues(written))+testutil.ToFloat64(received.WithLabelValues(failed)) == 2
 	})
 	if got := r.value("iot.thermostat/t1/state"); got != "here" {
 		t.Errorf("the state of a connected client is %s", got)

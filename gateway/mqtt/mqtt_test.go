@@ -9,6 +9,7 @@ import (
 
 	"github.com/eclipse/paho.golang/paho"
 	old "github.com/eclipse/paho.mqtt.golang"
+	"github.com/prometheus/client_golang/prometheus/testutil"
 
 	"github.com/hpcclab/oaas-go/api/fault"
 )
@@ -61,6 +62,9 @@ func TestRefusedPublications(t *testing.T) {
 		{"iot.thermostat/t1", `{"x": 1, "@time": "noon"}`, 0x99, "want a time"},
 		{"iot.thermostat/t1", `{"x": 1, "online": true}`, 0x99, "the platform writes it"},
 		{"iot.thermostat/t1/online", "true", 0x90, "the platform writes it"},
+		{"iot.thermostat/t1/level", "high", 0x99, "want a number"},
+		{"iot.thermostat/t1/level", "\xff", 0x99, "want a number"},
+		{"iot.thermostat/t1/desired/level", "high", 0x99, "want a number"},
 		{"shop.cart/c1/total", "1", 0x90, "class shop.cart has no devices, so only existing objects can be written here"},
 	} {
 		if code, text := c.publish(k.topic, k.payload, nil); code != k.code || !strings.Contains(text, k.text) {
@@ -81,6 +85,9 @@ func TestRefusedPublications(t *testing.T) {
 	done(t, c3.Publish("tele/lamp/STATE", 1, false, "2"))
 	if log := r.log.String(); strings.Count(log, "client=old") != 1 || strings.Count(log, "is not written") != 2 {
 		t.Errorf("the log is:\n%s", log)
+	}
+	if n := testutil.ToFloat64(r.server.metrics.received.WithLabelValues(refused)); n != 14 {
+		t.Errorf("%v refused messages are counted, want 14", n)
 	}
 }
 

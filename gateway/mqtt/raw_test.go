@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/eclipse/paho.golang/packets"
-	dto "github.com/prometheus/client_model/go"
+	"github.com/prometheus/client_golang/prometheus/testutil"
 )
 
 // raw is a client that sends packets as the test wants, also wrong ones.
@@ -152,14 +152,7 @@ func TestBadPackets(t *testing.T) {
 		}
 		client.closed()
 	}
-	ended := 0.0
-	for _, reason := range []string{wrongPacket, "silent"} {
-		var m dto.Metric
-		if err := r.server.metrics.ended.WithLabelValues(reason).Write(&m); err != nil {
-			t.Fatal(err)
-		}
-		ended += m.GetCounter().GetValue()
-	}
+	ended := testutil.ToFloat64(r.server.metrics.ended.WithLabelValues(wrongPacket)) + testutil.ToFloat64(r.server.metrics.ended.WithLabelValues("silent"))
 	if ended != 8 || !strings.Contains(r.log.String(), "QoS 2 is not supported") {
 		t.Errorf("%v connections are counted; the log is %s", ended, r.log)
 	}
@@ -178,6 +171,9 @@ func TestConnectRate(t *testing.T) {
 		})
 	}
 	all.Wait()
+	if n := testutil.ToFloat64(r.server.metrics.connections); n != 50 {
+		t.Errorf("%v connections are counted, want 50", n)
+	}
 	if took := time.Since(begun); took < 300*time.Millisecond { // a tenth of a second is let through
 		t.Errorf("50 clients are accepted in %v, with a rate of 100/s", took)
 	}

@@ -19,6 +19,7 @@ import (
 	"github.com/hpcclab/oaas-go/internal/leaks"
 	"github.com/hpcclab/oaas-go/odgm"
 	"github.com/hpcclab/oaas-go/odgm/object"
+	"github.com/hpcclab/oaas-go/odgm/record"
 	"github.com/hpcclab/oaas-go/odgm/remote"
 	"github.com/hpcclab/oaas-go/odgm/remote/remotetest"
 )
@@ -74,7 +75,7 @@ func newGuardedRig(t testing.TB, authority *auth.Authority, change func(*Config)
 	}
 	t.Cleanup(func() { _ = r.grid.Close(context.Background()) })
 	for _, class := range []odgm.Class{
-		{Name: "iot.thermostat", Package: "iot", Partitions: 3, Devices: &odgm.Devices{}, Changes: odgm.Retention{Values: true}},
+		{Name: "iot.thermostat", Package: "iot", Partitions: 3, Devices: &odgm.Devices{}, Changes: odgm.Retention{Values: true}, Entries: []*record.EntryType{{Key: "level", Type: record.ValueType_VALUE_TYPE_NUMBER}}},
 		{Name: "shop.cart", Package: "shop"},
 		{Name: "shop.secret", Package: "shop", Changes: odgm.Retention{Off: true}},
 	} {

@@ -14,6 +14,7 @@ import (
 	"github.com/eclipse/paho.golang/packets"
 	"github.com/eclipse/paho.golang/paho"
 	old "github.com/eclipse/paho.mqtt.golang"
+	"github.com/prometheus/client_golang/prometheus/testutil"
 )
 
 func kept(c *paho.Connect) {
@@ -144,6 +145,9 @@ func TestTakeOver(t *testing.T) {
 	r.set("iot.thermostat/t1/a", "1")
 	if got := second.next(); got != "iot.thermostat/t1/a=1" {
 		t.Errorf("the second connection gets %s", got)
+	}
+	if n := testutil.ToFloat64(r.server.metrics.ended.WithLabelValues("taken over")); n != 1 {
+		t.Errorf("%v ended connections are counted, want 1", n)
 	}
 }
 
@@ -327,6 +331,9 @@ func TestSlowClient(t *testing.T) {
 		if got > changes {
 			t.Fatal("the newest values do not come")
 		}
+	}
+	if testutil.ToFloat64(r.server.metrics.dropped) == 0 {
+		t.Error("no changes are counted that the client was too slow for")
 	}
 }
 

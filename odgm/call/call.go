@@ -60,6 +60,9 @@ type Call struct {
 	Caller string
 	// Client is the name of the client, if the caller is one that is known.
 	Client string
+	// Subject and Issuer are what the client has proved to be, for the function. They have the values
+	// that the rules of classes see.
+	Subject, Issuer string
 }
 
 // Bulk describes an asynchronous call that calls a method of many objects.
@@ -99,6 +102,18 @@ type Answer struct {
 	// Body, if it is there, comes piece by piece in place of Payload. The call runs until it is
 	// closed.
 	Body io.ReadCloser
+}
+
+// Stats are the statistics of a method since the process of its grid began.
+type Stats struct {
+	Method string
+	// Calls is the number of calls that have ended, and Failures that of those with an error.
+	Calls, Failures uint64
+	// Running is the number of requests that the function has not answered. On a cluster, they may
+	// wait for an instance.
+	Running int
+	// Median and P95 are quantiles of the time from call to answer, and 0 if no call has ended.
+	Median, P95 time.Duration
 }
 
 // Method binds a method name of a class to a function.

@@ -23,6 +23,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/hpcclab/oaas-go/api/fault"
+	"github.com/hpcclab/oaas-go/api/function"
 	"github.com/hpcclab/oaas-go/api/oprc"
 	"github.com/hpcclab/oaas-go/odgm/call"
 )
@@ -64,7 +65,7 @@ func Encode(ctx context.Context, c *call.Call) (path string, header http.Header,
 // headerOf returns the headers that gRPC requires, the trace, and the headers that a container
 // passes on with its own calls.
 func headerOf(ctx context.Context, c *call.Call, trace propagation.MapCarrier) http.Header {
-	h := make(http.Header, 10)
+	h := make(http.Header, 12)
 	set := func(name, value string) {
 		if value != "" {
 			h[name] = []string{value}
@@ -83,6 +84,8 @@ func headerOf(ctx context.Context, c *call.Call, trace propagation.MapCarrier) h
 		set("Oaas-Depth", strconv.FormatUint(uint64(c.Depth), 10))
 	}
 	set("Idempotency-Key", c.IdempotencyKey)
+	set(function.HeaderCaller, function.EscapeAttribute(c.Subject))
+	set(function.HeaderCallerIssuer, function.EscapeAttribute(c.Issuer))
 	return h
 }
 

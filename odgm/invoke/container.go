@@ -69,12 +69,12 @@ func (r *running) askContainer(ctx context.Context, _ int) (answer call.Answer, 
 	if r.method.Transport == nil {
 		r.method.Transport = containers()
 	}
-	begun := time.Now()
+	begun, request := time.Now(), r.metrics.request(r.call.Ref.Class, r.call.Method)
 	ctx, span := r.span(ctx, "function", trace.SpanKindClient)
 	ctx, cancel := context.WithTimeout(ctx, r.method.Timeout)
 	defer cancel()
 	defer func() {
-		r.metrics.function(r.call.Ref.Class, r.call.Method, time.Since(begun))
+		request.end(begun)
 		endSpan(span, err)
 	}()
 	told := r.call

@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"net/url"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -81,22 +82,25 @@ func (r *running) meta(ctx context.Context, attempt int) function.Meta {
 	parent, state := traceContext(ctx)
 	return function.Meta{
 		ID: r.call.ID, Chain: r.call.Chain.With(r.hop(ctx)).String(), Deadline: deadline, Attempt: attempt, Depth: int(r.call.Depth),
-		Traceparent: parent, Tracestate: state,
+		Traceparent: parent, Tracestate: state, Subject: r.call.Subject, Issuer: r.call.Issuer,
 	}
 }
 
 // limited runs one exchange within the timeout of an attempt and records its duration.
 func (r *running) limited(ctx context.Context, send func(context.Context) (*answered, error)) (*answered, error) {
-	begun := time.Now()
+	begun, request := time.Now(), r.metrics.request(r.call.Ref.Class, r.call.Method)
 	ctx, span := r.span(ctx, "function", trace.SpanKindClient)
 	ctx, cancel := context.WithTimeout(ctx, r.method.Timeout)
 	a, err := send(ctx)
 	if err == nil && a.stream != nil {
-		a.stream = closing{a.stream, cancel}
+		a.stream = closing{a.stream, sync.OnceFunc(func() {
+			cancel()
+			request.end(begun)
+		})}
 	} else {
 		cancel()
+		request.end(begun)
 	}
-	r.metrics.function(r.call.Ref.Class, r.call.Method, time.Since(begun))
 	failure := err
 	if err == nil && a.failed() {
 		failure = r.functionError(a)

@@ -148,7 +148,7 @@ func (x *Executor) Invoke(ctx context.Context, sh Shard, m call.Method, c call.C
 
 // Count adds a call that has ended to the metrics. It returns err as an *fault.Error.
 func (x *Executor) Count(c *call.Call, begun time.Time, err error) error {
-	outcome := "OK"
+	outcome := outcomeOK
 	if err != nil {
 		failure := fault.From(err)
 		outcome, err = string(failure.Code), failure

@@ -11,12 +11,16 @@ type metrics struct {
 	calls           *prometheus.CounterVec
 	callSeconds     *prometheus.HistogramVec
 	functionSeconds *prometheus.HistogramVec
+	functionRunning *prometheus.GaugeVec
 	pending         *prometheus.GaugeVec
 
 	// Metrics that every call needs; a lookup in prometheus would hash their labels each time.
 	ended   rows[ending, ended]
-	methods rows[methodKey, prometheus.Observer]
+	methods rows[methodKey, requests]
 }
+
+// outcomeOK is the outcome of calls without an error. That of others is the code of the error.
+const outcomeOK = "OK"
 
 type methodKey struct{ class, method string }
 
@@ -42,14 +46,27 @@ func (m *metrics) call(class, method, outcome string, took time.Duration) {
 	row.seconds.Observe(took.Seconds())
 }
 
-// function records a finished exchange with a function.
-func (m *metrics) function(class, method string, took time.Duration) {
+// requests holds the metrics for the requests to the function of one method.
+type requests struct {
+	seconds prometheus.Observer
+	running prometheus.Gauge
+}
+
+// request records that a request is sent to the function of a method. The caller reports its end.
+func (m *metrics) request(class, method string) requests {
 	key := methodKey{class, method}
 	row, ok := m.methods.get(key)
 	if !ok {
-		row = m.methods.put(key, m.functionSeconds.WithLabelValues(class, method))
+		row = m.methods.put(key, requests{m.functionSeconds.WithLabelValues(class, method), m.functionRunning.WithLabelValues(class, method)})
 	}
-	row.Observe(took.Seconds())
+	row.running.Inc()
+	return row
+}
+
+// end records that the function has answered, or that nobody waits for it any more.
+func (r requests) end(begun time.Time) {
+	r.running.Dec()
+	r.seconds.Observe(time.Since(begun).Seconds())
 }
 
 func newMetrics(r prometheus.Registerer) *metrics {
@@ -63,6 +80,9 @@ func newMetrics(r prometheus.Registerer) *metrics {
 		}, []string{"class", "method"})),
 		functionSeconds: register(r, prometheus.NewHistogramVec(prometheus.HistogramOpts{
 			Name: "oaas_function_seconds", Help: "Time from request to answer of functions, one attempt.", Buckets: buckets,
+		}, []string{"class", "method"})),
+		functionRunning: register(r, prometheus.NewGaugeVec(prometheus.GaugeOpts{
+			Name: "oaas_function_running", Help: "Requests that functions have not answered. On clusters they may wait for an instance.",
 		}, []string{"class", "method"})),
 		pending: register(r, prometheus.NewGaugeVec(prometheus.GaugeOpts{
 			Name: "oaas_invocations_pending",

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"net/http"
 	"strings"
 	"unicode/utf8"
@@ -81,9 +82,11 @@ func (r *running) statelessHeader(ctx context.Context, attempt int) http.Header 
 		}
 	} else {
 		header = withoutHops(c.Request.Header)
+		// CGI and its successors, such as WSGI, give Oaas_Subject and Oaas-Subject the same name.
+		maps.DeleteFunc(header, func(name string, _ []string) bool { return strings.HasPrefix(strings.ToLower(name), "oaas_") })
 		for _, name := range []string{
 			function.HeaderTraceparent, function.HeaderTracestate, function.HeaderChain, function.HeaderDeadline, function.HeaderAttempt, function.HeaderDepth,
-			function.HeaderSignature,
+			function.HeaderSignature, function.HeaderCaller, function.HeaderCallerIssuer, function.HeaderRequest,
 		} {
 			header.Del(name) // a caller must not be able to set the platform's headers
 			if value := own.Get(name); value != "" {

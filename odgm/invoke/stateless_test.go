@@ -48,6 +48,7 @@ func TestStatelessGetsTheRequestAsItIs(t *testing.T) {
 	a, err := w.plain(t, "echo", "body", http.Header{
 		"Content-Type": {"text/plain"}, "Ce-Id": {"their-id"}, "Ce-Type": {"theirs"}, "Ce-Source": {"/them"}, "Ce-Specversion": {"1.0"}, "X-Own": {"1", "2"},
 		"Connection": {"close, X-Hop"}, "X-Hop": {"1"}, "Te": {"trailers"}, "Content-Length": {"999"}, "Oaas-Chain": {"forged"}, "Oaas-Depth": {"99"},
+		"Oaas-Subject": {"forged"}, "Oaas-Issuer": {"forged"}, "Oaas_subject": {"forged"}, "X_own": {"1"}, "Oaas-Request": {"GET /forged"},
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -55,7 +56,7 @@ func TestStatelessGetsTheRequestAsItIs(t *testing.T) {
 	h := got.http.Header
 	for name, want := range map[string]string{
 		"Content-Type": "text/plain", "Ce-Id": "their-id", "Ce-Type": "theirs", "Ce-Source": "/them", "Ce-Subject": "", "X-Hop": "", "Te": "",
-		"Oaas-Depth": "0", "Oaas-Class": class, "Oaas-Method": "echo",
+		"Oaas-Subject": "", "Oaas-Issuer": "", "Oaas_subject": "", "X_own": "1", "Oaas-Request": "", "Oaas-Depth": "0", "Oaas-Class": class, "Oaas-Method": "echo",
 	} {
 		if h.Get(name) != want {
 			t.Errorf("header %s is %q, want %q", name, h.Get(name), want)

@@ -6,7 +6,10 @@
 package object
 
 import (
+	"bytes"
+	"encoding/binary"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/hpcclab/oaas-go/api/fault"
@@ -41,6 +44,8 @@ type Entry struct {
 	// In classes with devices, a value never replaces one that was measured later, and a value that
 	// is read has the time of the write if none was given.
 	Measured int64
+	// Size is the length of the whole value if Data is only its beginning, see [Page].
+	Size int
 }
 
 // Meta describes an object without its entries.
@@ -112,6 +117,36 @@ type Page struct {
 	Limit int
 	// Cursor is the cursor returned with the previous page; nil starts at the beginning.
 	Cursor []byte
+	// Cut is the number of bytes after which the values of entries are cut; 0 means never.
+	Cut int
+}
+
+// RowCursor returns the cursor of a listing of objects at a row, counted from 0.
+func RowCursor(row uint64) []byte {
+	return binary.BigEndian.AppendUint64([]byte(rowMark), row)
+}
+
+// PlaceCursor returns the cursor of an empty page, whose next cursor is the [RowCursor] of the row at
+// which the page with another cursor begins.
+func PlaceCursor(cursor []byte) []byte { return append([]byte(placeMark), cursor...) }
+
+// rowMark and placeMark stand where other cursors have the number of a partition, or an id. Behind
+// rowMark are 8 bytes, and here more.
+const (
+	rowMark   = "\xff\xff"
+	placeMark = rowMark + "place of "
+)
+
+// Place returns the other cursor, if that of the page is a [PlaceCursor].
+func (p Page) Place() (cursor []byte, ok bool) { return bytes.CutPrefix(p.Cursor, []byte(placeMark)) }
+
+// Row returns the row at which the page begins, if its cursor is a [RowCursor].
+func (p Page) Row() (row uint64, ok bool) {
+	text, ok := strings.CutPrefix(string(p.Cursor), rowMark)
+	if !ok || len(text) != 8 {
+		return 0, false
+	}
+	return binary.BigEndian.Uint64([]byte(text)), true
 }
 
 // Limits of listings.

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/hpcclab/oaas-go/broker/eventing"
 	"github.com/hpcclab/oaas-go/odgm/record"
 	"github.com/hpcclab/oaas-go/odgm/shard"
 )
@@ -142,7 +143,7 @@ func (g *group) fill() (retry time.Duration) {
 			return 0
 		}
 		if g.failures++; g.failures == 1 {
-			g.o.cfg.Logger.Error("read outbox", "shard", g.o.cfg.Name, "group", g.name, "error", err)
+			g.o.cfg.Logger.Error("read outbox", "shard", g.o.cfg.Name, "group", g.title(), "error", err)
 		}
 		return g.o.cfg.shardDelay(g.failures)
 	}
@@ -265,7 +266,7 @@ func (g *group) settle(l *lane, event *record.Event, ended bool, err error) {
 	default:
 		if wait, again := g.o.cfg.again(l, err); again {
 			g.o.metrics.retried()
-			g.o.cfg.Logger.Debug("attempt failed", "shard", g.o.cfg.Name, "group", g.name, "event", event.GetId(), "attempts", l.attempts,
+			g.o.cfg.Logger.Debug("attempt failed", "shard", g.o.cfg.Name, "group", g.title(), "event", event.GetId(), "attempts", l.attempts,
 				"wait", wait, "error", err)
 			g.window.postpone(l, time.Now().Add(wait))
 			g.poke()
@@ -305,6 +306,14 @@ func (g *group) pokeIfUseful(method string) {
 	}
 }
 
+// title returns the name of the group for people and logs.
+func (g *group) title() string {
+	if sink, is := strings.CutPrefix(g.name, "sink "); is {
+		return "sink " + eventing.Redact(sink)
+	}
+	return g.name
+}
+
 // deadLetterWriter limits log messages when a target refuses all events: it logs the first one at
 // once and then at most one every ten seconds.
 type deadLetterWriter struct {
@@ -318,7 +327,10 @@ func (b *deadLetterWriter) log(g *group, event *record.Event, err error) {
 		b.silent++
 		return
 	}
-	g.o.cfg.Logger.Warn("event moved to dead letters", "shard", g.o.cfg.Name, "group", g.name, "event", event.GetId(), "object", event.GetObject(),
-		"others", b.silent, "error", err)
+	text, about := "event moved to dead letters", []any{"class", event.GetClass(), "object", event.GetObject(), "hint", "oaas trigger dead " + event.GetClass()}
+	if event.GetClass() == "" { // of a rule, which has no such list
+		text, about = "event given up", []any{"key", event.GetObject()}
+	}
+	g.o.cfg.Logger.Warn(text, append(about, "target", g.title(), "others", b.silent, "traceparent", event.GetTraceparent(), "error", err)...)
 	b.last, b.silent = now, 0
 }

@@ -1,9 +1,11 @@
 package outbox
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"maps"
 	"math/rand/v2"
 	"slices"
@@ -228,6 +230,24 @@ func TestJitter(t *testing.T) {
 	}
 }
 
+// The log names the list of dead letters of the class. Events of rules have neither.
+func TestLogOfDeadLetters(t *testing.T) {
+	for class, want := range map[string]string{"shop.cart": `hint="oaas trigger dead shop.cart"`, "": `msg="event given up" key=o `} {
+		synctest.Test(t, func(t *testing.T) {
+			s := newFakeShard()
+			var log bytes.Buffer
+			s.open(t, Config{Logger: slog.New(slog.NewTextHandler(&log, nil)), Dispatch: func(context.Context, *record.Event) error { return Final(errDown) }})
+			e := toSink("o", "http://sink")
+			e.Class = class
+			s.put(e)
+			synctest.Wait()
+			if text := log.String(); !strings.Contains(text, want) || class == "" && strings.Contains(text, "dead") {
+				t.Errorf("class %q: logged %s", class, text)
+			}
+		})
+	}
+}
+
 func TestFinal(t *testing.T) {
 	if Final(nil) != nil {
 		t.Error("Final(nil) is an error")
@@ -241,18 +261,22 @@ func TestFinal(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, got := newFakeShard(), newJournal()
 		registry := prometheus.NewRegistry()
+		var log bytes.Buffer
 		newFakeShard().open(t, Config{Registerer: registry, Dispatch: func(context.Context, *record.Event) error { return nil }})
-		s.open(t, Config{Registerer: registry, Dispatch: func(_ context.Context, e *record.Event) error {
+		s.open(t, Config{Registerer: registry, Logger: slog.New(slog.NewTextHandler(&log, nil)), Dispatch: func(_ context.Context, e *record.Event) error {
 			if e.GetId() == "bad" {
 				return Final(errors.New(strings.Repeat("x", 5000)))
 			}
 			got.accept(e)
 			return nil
 		}})
-		bad := toSink("o", "http://sink")
+		bad := toSink("o", "http://me:secret@sink")
 		bad.Id = "bad"
-		s.put(bad, toSink("o", "http://sink"))
+		s.put(bad, toSink("o", "http://me:secret@sink"))
 		synctest.Wait()
+		if text := log.String(); !strings.Contains(text, `target="sink http://me:xxxxx@sink"`) || strings.Contains(text, "secret") {
+			t.Errorf("logged %s", text)
+		}
 		dead := s.deadLetters()
 		if len(dead) != 1 || dead[0].GetId() != "bad" || dead[0].GetAttempts() != 1 || len(dead[0].GetReason()) > 2100 {
 			t.Errorf("dead letters: %v", dead)

@@ -1425,6 +1425,9 @@ type Invocation struct {
 	Group string `protobuf:"bytes,26,opt,name=group,proto3" json:"group,omitempty"`
 	// As in Write.
 	Client string `protobuf:"bytes,27,opt,name=client,proto3" json:"client,omitempty"`
+	// As in call.Call.
+	Subject string `protobuf:"bytes,28,opt,name=subject,proto3" json:"subject,omitempty"`
+	Issuer  string `protobuf:"bytes,29,opt,name=issuer,proto3" json:"issuer,omitempty"`
 	// Set if a device runs the method: the entry from which it gets the call, and the time in
 	// nanoseconds that it has for the answer.
 	Entry    string `protobuf:"bytes,70,opt,name=entry,proto3" json:"entry,omitempty"`
@@ -1608,6 +1611,20 @@ func (x *Invocation) GetGroup() string {
 func (x *Invocation) GetClient() string {
 	if x != nil {
 		return x.Client
+	}
+	return ""
+}
+
+func (x *Invocation) GetSubject() string {
+	if x != nil {
+		return x.Subject
+	}
+	return ""
+}
+
+func (x *Invocation) GetIssuer() string {
+	if x != nil {
+		return x.Issuer
 	}
 	return ""
 }
@@ -5317,7 +5334,7 @@ const file_odgm_record_record_proto_rawDesc = "" +
 	"\vfingerprint\x18\x01 \x01(\x04R\vfingerprint\x123\n" +
 	"\aoutcome\x18\x02 \x01(\v2\x19.oaas.odgm.record.OutcomeR\aoutcome\x12\x18\n" +
 	"\aexpires\x18\x03 \x01(\x03R\aexpires\x12\x18\n" +
-	"\aearlier\x18\x04 \x01(\rR\aearlier\"\xbc\x06\n" +
+	"\aearlier\x18\x04 \x01(\rR\aearlier\"\xee\x06\n" +
 	"\n" +
 	"Invocation\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
@@ -5341,7 +5358,9 @@ const file_odgm_record_record_proto_rawDesc = "" +
 	"\x03due\x18\x12 \x01(\x03R\x03due\x12*\n" +
 	"\x04bulk\x18\x19 \x01(\v2\x16.oaas.odgm.record.BulkR\x04bulk\x12\x14\n" +
 	"\x05group\x18\x1a \x01(\tR\x05group\x12\x16\n" +
-	"\x06client\x18\x1b \x01(\tR\x06client\x12\x14\n" +
+	"\x06client\x18\x1b \x01(\tR\x06client\x12\x18\n" +
+	"\asubject\x18\x1c \x01(\tR\asubject\x12\x16\n" +
+	"\x06issuer\x18\x1d \x01(\tR\x06issuer\x12\x14\n" +
 	"\x05entry\x18F \x01(\tR\x05entry\x12\x1a\n" +
 	"\bpatience\x18G \x01(\x03R\bpatience\x12\x18\n" +
 	"\arunning\x18H \x01(\bR\arunning\x1a:\n" +

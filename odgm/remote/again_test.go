@@ -2,6 +2,7 @@ package remote_test
 
 import (
 	"context"
+	"maps"
 	"net/http"
 	"strings"
 	"sync/atomic"
@@ -48,6 +49,7 @@ func gated(t *testing.T, grid *odgm.Grid, options func(*call.Method)) (begun, re
 	if options != nil {
 		options(&m)
 	}
+	class.Methods = maps.Clone(class.Methods) // the grid uses the old ones
 	class.Methods["echo"] = m
 	if err := grid.Deploy(t.Context(), class); err != nil {
 		t.Fatal(err)

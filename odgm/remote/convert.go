@@ -54,7 +54,7 @@ func entriesOf(list []object.Entry) []*message.Entry {
 		e := &list[i]
 		out[i] = &all[i]
 		out[i].Key, out[i].Data, out[i].Type, out[i].Version, out[i].Expires = e.Key, e.Data, e.Type, e.Version, e.Expires
-		out[i].Measured = e.Measured
+		out[i].Measured, out[i].Size = e.Measured, int64(e.Size)
 	}
 	return out
 }
@@ -65,7 +65,7 @@ func entries(list []*message.Entry) []object.Entry {
 	}
 	out := make([]object.Entry, len(list))
 	for i, e := range list {
-		out[i] = object.Entry{Key: e.GetKey(), Data: e.GetData(), Type: e.GetType(), Version: e.GetVersion(), Expires: e.GetExpires(), Measured: e.GetMeasured()}
+		out[i] = object.Entry{Key: e.GetKey(), Data: e.GetData(), Type: e.GetType(), Version: e.GetVersion(), Expires: e.GetExpires(), Measured: e.GetMeasured(), Size: int(e.GetSize())}
 	}
 	return out
 }
@@ -81,11 +81,11 @@ func meta(m *message.Meta) object.Meta {
 }
 
 func pageOf(p *object.Page) *message.Page {
-	return &message.Page{Prefix: p.Prefix, Limit: int32(p.Rows()), Cursor: p.Cursor}
+	return &message.Page{Prefix: p.Prefix, Limit: int32(p.Rows()), Cursor: p.Cursor, Cut: int32(p.Cut)}
 }
 
 func page(m *message.Page) object.Page {
-	return object.Page{Prefix: m.GetPrefix(), Limit: int(m.GetLimit()), Cursor: m.GetCursor()}
+	return object.Page{Prefix: m.GetPrefix(), Limit: int(m.GetLimit()), Cursor: m.GetCursor(), Cut: int(m.GetCut())}
 }
 
 func headerOf(h http.Header) []*message.Header {

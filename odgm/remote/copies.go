@@ -103,6 +103,11 @@ func (s *CopyServer) answer(ctx context.Context, payload []byte) *message.Respon
 		res.Age = int64(age)
 	}
 	err := proto.Unmarshal(payload, req)
+	if req.GetTimeout() > 0 { // the client then asks the grid
+		var end context.CancelFunc
+		ctx, end = context.WithTimeout(ctx, time.Duration(req.GetTimeout()))
+		defer end()
+	}
 	if err != nil {
 		err = fault.Wrap(fault.DecodeError, err, "request to a copy")
 	} else {

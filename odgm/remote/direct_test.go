@@ -3,6 +3,7 @@ package remote_test
 import (
 	"context"
 	"io"
+	"maps"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -211,6 +212,7 @@ func TestHeaders(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, status := range []int{http.StatusOK, http.StatusTeapot} {
+		class.Methods = maps.Clone(class.Methods) // the grid uses the old ones
 		m := class.Methods["echo"]
 		m.Stateless = true
 		m.Transport = roundTrip(func(r *http.Request) (*http.Response, error) {

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/hpcclab/oaas-go/api/fault"
 	"github.com/hpcclab/oaas-go/api/function"
@@ -86,7 +87,7 @@ func (c *Client) invoke(ctx context.Context, k *call.Call, t odgm.Target, async 
 	}
 	m := &message.Invoke{
 		Id: k.ID, Method: k.Method, Payload: k.Payload, ContentType: []byte(k.ContentType), Options: k.Options, IdempotencyKey: k.IdempotencyKey,
-		Chain: k.Chain.String(), Depth: k.Depth, Async: async, Delay: int64(k.Delay), Client: k.Client,
+		Chain: k.Chain.String(), Depth: k.Depth, Async: async, Delay: int64(k.Delay), Client: k.Client, Subject: k.Subject, Issuer: k.Issuer,
 	}
 	if k.Bulk != nil {
 		m.Where, m.Every = &k.Bulk.Where, int64(k.Bulk.Every)
@@ -123,6 +124,18 @@ func (c *Client) Bulks(ctx context.Context, class string) ([]*record.Invocation,
 func (c *Client) BulkCalls(ctx context.Context, class, bulk string, state record.InvocationState, cursor string, limit int) ([]*record.Invocation, string, error) {
 	res, err := c.askPart(ctx, class, odgm.AnyPartition, &message.Request{BulkCalls: &message.BulkCalls{Id: bulk, State: state, Cursor: cursor, Limit: int32(limit)}})
 	return res.GetBulkCalls(), res.GetNextCall(), err
+}
+
+// CallStats returns the statistics of the methods of a class that have been called, sorted by name.
+func (c *Client) CallStats(ctx context.Context, class string) ([]call.Stats, error) {
+	res, err := c.askPart(ctx, class, odgm.AnyPartition, &message.Request{CallStats: true})
+	all := make([]call.Stats, 0, len(res.GetCallStats()))
+	for _, s := range res.GetCallStats() {
+		all = append(all, call.Stats{
+			Method: s.GetMethod(), Calls: s.GetCalls(), Failures: s.GetFailures(), Running: int(s.GetRunning()), Median: time.Duration(s.GetMedian()), P95: time.Duration(s.GetP95()),
+		})
+	}
+	return all, err
 }
 
 // PendingCalls returns asynchronous calls of an object or a class that have not ended.

@@ -72,8 +72,14 @@ func (s *Server) begin(user odgm.SlotUser) error {
 	return nil
 }
 
-// waits reports whether a request may have to wait for other requests or for a function.
+// waits reports whether a request may have to wait for other requests or for a function, or may look at
+// many objects.
 func waits(r *message.Request) bool {
+	list := page(r.ListObjects)
+	_, fromRow := list.Row()
+	if _, toRow := list.Place(); fromRow || toRow {
+		return true
+	}
 	return r.Write != nil || r.Invoke != nil || r.Invocation != nil || r.Dispatch != nil || r.Replay != nil || r.Stats || r.SetTimer != nil || r.Query != nil || r.Summary != nil
 }
 
@@ -219,6 +225,14 @@ func (s *Server) doMore(ctx context.Context, t odgm.Target, req *message.Request
 		b := req.BulkCalls
 		res.BulkCalls, res.NextCall, err = s.grid.BulkCalls(ctx, t.Class, b.GetId(), b.GetState(), b.GetCursor(), int(b.GetLimit()))
 		return err
+	case req.CallStats:
+		stats, err := s.grid.CallStats(ctx, t.Class)
+		for _, m := range stats {
+			res.CallStats = append(res.CallStats, &message.CallStats{
+				Method: m.Method, Calls: m.Calls, Failures: m.Failures, Running: int64(m.Running), Median: int64(m.Median), P95: int64(m.P95),
+			})
+		}
+		return err
 	case req.PendingCalls != nil:
 		res.PendingCalls, res.NextCall, err = s.grid.PendingCalls(ctx, t, string(req.PendingCalls.GetCursor()), int(req.PendingCalls.GetLimit()))
 		return err
@@ -281,6 +295,7 @@ func (s *Server) invoke(ctx context.Context, t odgm.Target, m *message.Invoke, r
 	c := call.Call{
 		ID: m.GetId(), Method: m.GetMethod(), Payload: m.GetPayload(), ContentType: string(m.GetContentType()), Options: m.GetOptions(),
 		IdempotencyKey: m.GetIdempotencyKey(), Chain: chain, Depth: m.GetDepth(), Delay: time.Duration(m.GetDelay()), Client: m.GetClient(),
+		Subject: m.GetSubject(), Issuer: m.GetIssuer(),
 	}
 	if m.Where != nil {
 		c.Bulk = &call.Bulk{Where: m.GetWhere(), Every: time.Duration(m.GetEvery())}

@@ -13,16 +13,18 @@ import (
 //	oaas/grid/<class>/<partition>   queries about the class; declared as oaas/grid/<class>/*, complete
 //	oaas/copy/<class>               queries to members that keep a copy of the class, complete
 //	oaas/changes/<class>            changes, for watchers
+//	oaas/activity/<id>              what happens at a node, for people who watch; queries about the past
 //	oaas/node/<id>                  queries to a node about its classes
 //	oaas/node/<id>/cancel           numbers of requests whose callers have given up
 //	oaas/alive/<id>/<generation>    token of a node; the generation increases when its classes change
 //	oaas/class/<class>              token of a class that exists, even if no node serves it (package keys)
 const (
-	gridSpace    = "oaas/grid/"
-	copySpace    = "oaas/copy/"
-	changesSpace = "oaas/changes/"
-	nodeSpace    = "oaas/node/"
-	aliveSpace   = "oaas/alive/"
+	gridSpace     = "oaas/grid/"
+	copySpace     = "oaas/copy/"
+	changesSpace  = "oaas/changes/"
+	activitySpace = "oaas/activity/"
+	nodeSpace     = "oaas/node/"
+	aliveSpace    = "oaas/alive/"
 )
 
 // chunk returns an error if a class name cannot be part of a Zenoh key.
@@ -40,6 +42,8 @@ func partitionKey(class string, partition uint32) (zenoh.KeyExpr, error) {
 func classKey(class string) (zenoh.KeyExpr, error) { return zenoh.NewKeyExpr(gridSpace + class + "/*") }
 
 func changesKey(class string) (zenoh.KeyExpr, error) { return zenoh.NewKeyExpr(changesSpace + class) }
+
+func activityKey(node string) (zenoh.KeyExpr, error) { return zenoh.NewKeyExpr(activitySpace + node) }
 
 func copyKey(class string) (zenoh.KeyExpr, error) { return zenoh.NewKeyExpr(copySpace + class) }
 

@@ -169,6 +169,57 @@ func TestCancel(t *testing.T) {
 	}
 }
 
+// TestCancelReads gives up reads that can take long. The grid ends them.
+func TestCancelReads(t *testing.T) {
+	begun, ended := make(chan struct{}, 1), make(chan struct{}, 1)
+	grid, err := odgm.Open(odgm.Config{Confirm: func(ctx context.Context) error {
+		begun <- struct{}{}
+		<-ctx.Done()
+		ended <- struct{}{}
+		return ctx.Err()
+	}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = grid.Close(context.Background()) })
+	if err := grid.Deploy(t.Context(), odgm.Class{Name: name, Package: "example", Partitions: 1}); err != nil {
+		t.Fatal(err)
+	}
+	client := remotetest.Link(t, grid)
+	for what, read := range map[string]func(context.Context) error{
+		"query": func(ctx context.Context) error {
+			_, _, err := client.Query(ctx, name, odgm.AnyPartition, odgm.Query{Where: "a == 1"})
+			return err
+		},
+		"summary": func(ctx context.Context) error {
+			_, err := client.Summarise(ctx, name, odgm.AnyPartition, odgm.Summary{Where: "a == 1"})
+			return err
+		},
+		"list from a row on": func(ctx context.Context) error {
+			_, _, err := client.ListObjects(ctx, name, odgm.AnyPartition, object.Page{Cursor: object.RowCursor(1e6)})
+			return err
+		},
+		"search for a row": func(ctx context.Context) error {
+			_, _, err := client.ListObjects(ctx, name, odgm.AnyPartition, object.Page{Cursor: object.PlaceCursor([]byte("\x00\x00o"))})
+			return err
+		},
+	} {
+		ctx, cancel := context.WithCancel(t.Context())
+		go func() {
+			<-begun
+			cancel()
+		}()
+		if err := read(ctx); fault.CodeOf(err) != fault.Cancelled {
+			t.Errorf("%s: %v", what, err)
+		}
+		select {
+		case <-ended:
+		case <-time.After(20 * time.Second):
+			t.Fatalf("the %s goes on", what)
+		}
+	}
+}
+
 // TestDevice has an entrance in another process report what it knows of a device.
 func TestDevice(t *testing.T) {
 	grid, _ := open(t)

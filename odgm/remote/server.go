@@ -24,6 +24,7 @@ import (
 
 	"github.com/hpcclab/oaas-go/broker/zenoh"
 	"github.com/hpcclab/oaas-go/odgm"
+	"github.com/hpcclab/oaas-go/odgm/activity"
 )
 
 // ServerConfig configures a server. The zero value means the defaults.
@@ -41,13 +42,16 @@ type ServerConfig struct {
 	Address func() string
 	// SlowReads reports that reads may have to wait, as other members of the grid confirm them.
 	SlowReads bool
-	Logger    *slog.Logger
+	// Activity is the log of the grid, in which the server records calls and events. Clients can follow
+	// it. Nil means a log of their own.
+	Activity *activity.Log
+	Logger   *slog.Logger
 }
 
 // Server answers requests to a grid on a session until it is closed. Classes can be deployed and
 // undeployed meanwhile.
 type Server struct {
-	grid    *odgm.Grid
+	grid    activity.Grid
 	session *zenoh.Session
 	log     *slog.Logger
 	node    string
@@ -83,12 +87,13 @@ type Server struct {
 	token      *zenoh.LivelinessToken
 	queryable  *zenoh.Queryable
 	cancels    *zenoh.Subscriber
+	past       *zenoh.Queryable // of activities
 }
 
 // NewServer serves a grid on a session. When it returns, all classes of the grid are declared.
 func NewServer(ctx context.Context, session *zenoh.Session, grid *odgm.Grid, cfg ServerConfig) (*Server, error) {
 	s := &Server{
-		grid: grid, session: session, node: session.ZID().String(), address: cfg.Address, slots: odgm.NewSlots(cmp.Or(cfg.MaxInFlight, 4096)),
+		grid: activity.Grid{Grid: grid, Log: cmp.Or(cfg.Activity, &activity.Log{})}, session: session, node: session.ZID().String(), address: cfg.Address, slots: odgm.NewSlots(cmp.Or(cfg.MaxInFlight, 4096)),
 		linger: cfg.Linger, slow: cfg.SlowReads, log: cfg.Logger, deployed: map[string]*odgm.Class{}, changed: make(chan struct{}, 1), pumps: map[string]*pump{}, workers: newWorkers(), lines: map[*line]chan struct{}{}, classes: map[string]*zenoh.Queryable{},
 		// greater than those of an earlier process with the same id
 		generation: uint64(time.Now().UnixMicro()),
@@ -107,6 +112,9 @@ func NewServer(ctx context.Context, session *zenoh.Session, grid *odgm.Grid, cfg
 	err := s.declare(ctx)
 	if err == nil {
 		err = s.refresh(ctx)
+	}
+	if err == nil {
+		s.past, err = s.offerActivity(follow)
 	}
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("serve grid over Zenoh: %w", err), s.Close(ctx))
@@ -258,8 +266,10 @@ func (s *Server) Close(ctx context.Context) error {
 	for _, queryable := range s.classes {
 		errs = append(errs, queryable.Undeclare(ctx))
 	}
-	if s.queryable != nil {
-		errs = append(errs, s.queryable.Undeclare(ctx))
+	for _, queryable := range []*zenoh.Queryable{s.queryable, s.past} {
+		if queryable != nil {
+			errs = append(errs, queryable.Undeclare(ctx))
+		}
 	}
 	if s.cancels != nil {
 		errs = append(errs, s.cancels.Undeclare(ctx))

@@ -2,6 +2,7 @@ package shard
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -186,6 +187,59 @@ func (s *Shard) ListObjects(ctx context.Context, page object.Page) (metas []obje
 	return metas, next, err
 }
 
+// IDAt returns the id of the object at a row of the listing, counted from 0, and the number of objects.
+// There is no id if the row is behind the last object. It looks at the ids from the nearer end on.
+func (s *Shard) IDAt(ctx context.Context, row uint64) (id []byte, objects uint64, err error) {
+	if err := s.cfg.Confirm(ctx); err != nil {
+		return nil, 0, err
+	}
+	err = s.view(ctx, func(r engine.Reader) error {
+		counters := &record.Counters{}
+		if _, err := load(r, countersKey, counters); err != nil {
+			return err
+		}
+		if objects = counters.GetObjects(); row >= objects {
+			return nil
+		}
+		scan, left := r.Scan, row
+		if row > objects/2 {
+			scan, left = r.(engine.Backward).ScanBack, objects-1-row
+		}
+		from, end := metaRange(bounds{})
+		looked := 0
+		err := scan(from, end, func(key, _ []byte) bool {
+			if left == 0 {
+				id = bytes.Clone(key[1:])
+				return false
+			}
+			left--
+			looked++
+			return looked%1024 != 0 || ctx.Err() == nil
+		})
+		return cmp.Or(err, ctx.Err())
+	})
+	return id, objects, err
+}
+
+// RowOf returns the number of objects whose ids are before a given one.
+func (s *Shard) RowOf(ctx context.Context, id []byte) (row uint64, err error) {
+	if err := s.cfg.Confirm(ctx); err != nil {
+		return 0, err
+	}
+	err = s.view(ctx, func(r engine.Reader) error {
+		from, end := metaRange(bounds{to: id})
+		if len(id) == 0 || engine.EmptyRange(from, end) {
+			return nil
+		}
+		err := r.Scan(from, end, func(_, _ []byte) bool {
+			row++
+			return row%1024 != 0 || ctx.Err() == nil
+		})
+		return cmp.Or(err, ctx.Err())
+	})
+	return row, err
+}
+
 // PageData is the maximum size of the data in a page of entries, in bytes. A single larger entry
 // gets a page of its own.
 const PageData = 8 << 20
@@ -206,12 +260,20 @@ func (s *Shard) ListEntries(ctx context.Context, id string, page object.Page) (e
 		}
 		meta = s.metaOf(id, m)
 		return scanRecords(r, from, end, func(key []byte, entry *record.Entry) bool {
+			whole := len(entry.GetData())
+			if page.Cut > 0 && whole > page.Cut {
+				entry.Data = bytes.Clone(entry.Data[:page.Cut]) // which keeps nothing of the rest in memory
+			}
 			size += len(entry.GetData())
 			if len(entries) == rows || size > PageData && len(entries) > 0 {
 				next = bytes.Clone(key[len(prefix):])
 				return false
 			}
-			entries = append(entries, entryOf(string(key[len(prefix):]), entry))
+			e := entryOf(string(key[len(prefix):]), entry)
+			if len(e.Data) < whole {
+				e.Size = whole
+			}
+			entries = append(entries, e)
 			return true
 		})
 	})

@@ -51,6 +51,7 @@ type Environment struct {
 	deployments control.DeploymentServiceClient
 	info        control.CrmInfoServiceClient
 	topology    control.TopologyServiceClient
+	output      control.OutputServiceClient
 	breaker     *gobreaker.CircuitBreaker[struct{}]
 
 	mu     sync.Mutex
@@ -116,7 +117,7 @@ func Open(cfg Config, logger *slog.Logger) (*Environment, error) {
 		return nil, fmt.Errorf("environment %s: %w", cfg.Name, err)
 	}
 	e.deployments, e.info = control.NewDeploymentServiceClient(e.conn), control.NewCrmInfoServiceClient(e.conn)
-	e.topology = control.NewTopologyServiceClient(e.conn)
+	e.topology, e.output = control.NewTopologyServiceClient(e.conn), control.NewOutputServiceClient(e.conn)
 	return e, nil
 }
 
@@ -146,16 +147,21 @@ func (e *Environment) call(ctx context.Context, method string, req, reply any, c
 	_, err := e.breaker.Execute(func() (struct{}, error) {
 		bounded, done := context.WithTimeout(ctx, e.cfg.Timeout)
 		defer done()
-		if e.cfg.APIKey != "" {
-			bounded = metadata.AppendToOutgoingContext(bounded, "authorization", "Bearer "+e.cfg.APIKey)
-		}
-		err := invoke(bounded, method, req, reply, cc, opts...)
+		err := invoke(e.withKey(bounded), method, req, reply, cc, opts...)
 		if err != nil && ctx.Err() != nil {
 			err = ctx.Err() // the caller's own context ended
 		}
 		return struct{}{}, err
 	})
 	return e.explain(err)
+}
+
+// withKey returns a context whose calls have the API key.
+func (e *Environment) withKey(ctx context.Context) context.Context {
+	if e.cfg.APIKey == "" {
+		return ctx
+	}
+	return metadata.AppendToOutgoingContext(ctx, "authorization", "Bearer "+e.cfg.APIKey)
 }
 
 // outage reports whether an error means that the server does not answer.

@@ -94,6 +94,7 @@ func functionStatus(f *control.FunctionStatus) pm.FunctionStatus {
 	s := pm.FunctionStatus{
 		FunctionKey: f.FunctionKey, Service: f.Service, Port: f.Port, PredictedURL: f.PredictedUrl, ObservedURL: f.ObservedUrl, Template: f.Template,
 		Ready: f.Ready, Reason: f.Reason, Message: f.Message, LastTransitionTime: f.LastTransitionTime, Replicas: f.Replicas, ReadyReplicas: f.ReadyReplicas,
+		ColdStarts: f.ColdStarts,
 	}
 	for _, r := range f.Revisions {
 		s.Revisions = append(s.Revisions, pm.RevisionStatus{Name: r.Name, Percent: r.Percent, Replicas: r.Replicas, ReadyReplicas: r.ReadyReplicas})

@@ -12,7 +12,9 @@ import (
 	mqtt "github.com/eclipse/paho.mqtt.golang"
 
 	"github.com/hpcclab/oaas-go/auth"
+	"github.com/hpcclab/oaas-go/backup"
 	"github.com/hpcclab/oaas-go/broker/zenoh"
+	"github.com/hpcclab/oaas-go/odgm/activity"
 )
 
 // TestProtected runs a platform that asks everybody for a credential. Its parts know each other by
@@ -47,6 +49,8 @@ func testProtected(t *testing.T, mode string) {
 	c := startParts(t)
 	c.connect[1], c.gate.args[1] = mode, mode
 	grid := c.grid(write("oaas-package.yaml", []byte("name: iot\nclasses:\n  - {key: meter, devices: {}, state_spec: {persistent: true}}\n")))
+	audited := t.TempDir()
+	grid.env = append(grid.env, "OAAS_AUDIT_DIR="+audited)
 	access := []string{"OAAS_ACCESS_FILE=" + set(1, operator, device), "OAAS_ACCESS_KEY=key of the parts"}
 	for _, p := range []*process{c.router, grid, c.gate} {
 		p.env = append(p.env, access...)
@@ -59,10 +63,29 @@ func testProtected(t *testing.T, mode string) {
 	if status, text := try(http.MethodGet, c.object("iot.meter", "m1"), nil); status != http.StatusUnauthorized {
 		t.Errorf("without a credential: %d, %s", status, text)
 	}
+	for token, want := range map[string]int{operators: http.StatusOK, devices: http.StatusForbidden, "": http.StatusUnauthorized} {
+		if status, text := try(http.MethodGet, c.url(activity.Path), nil, "Authorization", "Bearer "+token); status != want {
+			t.Errorf("what happens on the platform: %d %s, want %d", status, text, want)
+		}
+	}
 	value := func() string {
 		_, text := try(http.MethodGet, c.object("iot.meter", "m1")+"/entries/total", nil, "Authorization", "Bearer "+operators)
 		return text
 	}
+
+	if status, text := try(http.MethodGet, "http://"+grid.addr+backup.SavePath, nil, "Authorization", "Bearer "+operators); status != http.StatusOK {
+		t.Errorf("backup: %d, %s", status, text)
+	}
+	until(t, "the backup is in the audit log", func() bool {
+		files, err := filepath.Glob(filepath.Join(audited, "*"))
+		for _, file := range files {
+			text, _ := os.ReadFile(file)
+			if strings.Contains(string(text), `"caller":"ann","issuer":"oaas","action":"read","target":"iot.meter","method":"backup"`) {
+				return true
+			}
+		}
+		return err != nil
+	})
 
 	gone := make(chan error, 1)
 	client := mqtt.NewClient(mqtt.NewClientOptions().AddBroker("tcp://" + c.mqtt).SetUsername("m1").SetPassword(devices).SetAutoReconnect(false).

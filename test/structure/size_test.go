@@ -13,7 +13,7 @@ import (
 // the schedules of cron, and the time zones. Another 3 are for devices: their
 // addresses, and MQTT; and one is for rules. 8 are for logins: OpenID Connect, OAuth, and signatures
 // of tokens; and 5 for access: who makes a request, what it may do, the log of it, and encryption.
-// One reads certificates from files.
+// One reads certificates from files, and one the logs of functions on clusters.
 const mostPackages = 841
 
 // oaas does not grow unseen.

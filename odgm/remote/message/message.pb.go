@@ -78,10 +78,12 @@ type Request struct {
 	// Requests the bulk calls of the class, in bulk_calls.
 	Bulks bool `protobuf:"varint,51,opt,name=bulks,proto3" json:"bulks,omitempty"`
 	// Requests the pending calls of the object, in pending_calls.
-	PendingCalls *Page    `protobuf:"bytes,52,opt,name=pending_calls,json=pendingCalls,proto3" json:"pending_calls,omitempty"`
-	Past         *Past    `protobuf:"bytes,60,opt,name=past,proto3" json:"past,omitempty"`
-	History      *History `protobuf:"bytes,61,opt,name=history,proto3" json:"history,omitempty"`
-	Series       *Series  `protobuf:"bytes,62,opt,name=series,proto3" json:"series,omitempty"`
+	PendingCalls *Page `protobuf:"bytes,52,opt,name=pending_calls,json=pendingCalls,proto3" json:"pending_calls,omitempty"`
+	// Requests the statistics of the methods of the class.
+	CallStats bool     `protobuf:"varint,53,opt,name=call_stats,json=callStats,proto3" json:"call_stats,omitempty"`
+	Past      *Past    `protobuf:"bytes,60,opt,name=past,proto3" json:"past,omitempty"`
+	History   *History `protobuf:"bytes,61,opt,name=history,proto3" json:"history,omitempty"`
+	Series    *Series  `protobuf:"bytes,62,opt,name=series,proto3" json:"series,omitempty"`
 	// Set for a write that the grid recognizes if it is repeated, also after a restart or by another
 	// member.
 	Identity      *record.Request `protobuf:"bytes,40,opt,name=identity,proto3" json:"identity,omitempty"`
@@ -350,6 +352,13 @@ func (x *Request) GetPendingCalls() *Page {
 	return nil
 }
 
+func (x *Request) GetCallStats() bool {
+	if x != nil {
+		return x.CallStats
+	}
+	return false
+}
+
 func (x *Request) GetPast() *Past {
 	if x != nil {
 		return x.Past
@@ -444,6 +453,7 @@ type Entry struct {
 	Data    []byte                 `protobuf:"bytes,2,opt,name=data,proto3" json:"data,omitempty"`
 	Type    oprc.ValType           `protobuf:"varint,3,opt,name=type,proto3,enum=oprc.ValType" json:"type,omitempty"`
 	Version uint64                 `protobuf:"varint,4,opt,name=version,proto3" json:"version,omitempty"`
+	Size    int64                  `protobuf:"varint,5,opt,name=size,proto3" json:"size,omitempty"`
 	// As in object.Entry.
 	Expires       int64 `protobuf:"varint,40,opt,name=expires,proto3" json:"expires,omitempty"`
 	Measured      int64 `protobuf:"varint,70,opt,name=measured,proto3" json:"measured,omitempty"`
@@ -505,6 +515,13 @@ func (x *Entry) GetType() oprc.ValType {
 func (x *Entry) GetVersion() uint64 {
 	if x != nil {
 		return x.Version
+	}
+	return 0
+}
+
+func (x *Entry) GetSize() int64 {
+	if x != nil {
+		return x.Size
 	}
 	return 0
 }
@@ -872,6 +889,7 @@ type Page struct {
 	Prefix        string                 `protobuf:"bytes,1,opt,name=prefix,proto3" json:"prefix,omitempty"`
 	Limit         int32                  `protobuf:"varint,2,opt,name=limit,proto3" json:"limit,omitempty"`
 	Cursor        []byte                 `protobuf:"bytes,3,opt,name=cursor,proto3" json:"cursor,omitempty"`
+	Cut           int32                  `protobuf:"varint,4,opt,name=cut,proto3" json:"cut,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -927,6 +945,13 @@ func (x *Page) GetCursor() []byte {
 	return nil
 }
 
+func (x *Page) GetCut() int32 {
+	if x != nil {
+		return x.Cut
+	}
+	return 0
+}
+
 // Invoke is call.Call without the fields that the grid sets.
 type Invoke struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
@@ -946,7 +971,9 @@ type Invoke struct {
 	// Nanoseconds before an asynchronous call runs.
 	Delay int64 `protobuf:"varint,12,opt,name=delay,proto3" json:"delay,omitempty"`
 	// As in call.Call.
-	Client string `protobuf:"bytes,13,opt,name=client,proto3" json:"client,omitempty"`
+	Client  string `protobuf:"bytes,13,opt,name=client,proto3" json:"client,omitempty"`
+	Subject string `protobuf:"bytes,14,opt,name=subject,proto3" json:"subject,omitempty"`
+	Issuer  string `protobuf:"bytes,15,opt,name=issuer,proto3" json:"issuer,omitempty"`
 	// Calls all objects that match a condition, with this time in nanoseconds between the calls.
 	Where         *string `protobuf:"bytes,50,opt,name=where,proto3,oneof" json:"where,omitempty"`
 	Every         int64   `protobuf:"varint,51,opt,name=every,proto3" json:"every,omitempty"`
@@ -1071,6 +1098,20 @@ func (x *Invoke) GetDelay() int64 {
 func (x *Invoke) GetClient() string {
 	if x != nil {
 		return x.Client
+	}
+	return ""
+}
+
+func (x *Invoke) GetSubject() string {
+	if x != nil {
+		return x.Subject
+	}
+	return ""
+}
+
+func (x *Invoke) GetIssuer() string {
+	if x != nil {
+		return x.Issuer
 	}
 	return ""
 }
@@ -1674,6 +1715,7 @@ type Response struct {
 	BulkCalls    []*record.Invocation `protobuf:"bytes,50,rep,name=bulk_calls,json=bulkCalls,proto3" json:"bulk_calls,omitempty"`
 	NextCall     string               `protobuf:"bytes,51,opt,name=next_call,json=nextCall,proto3" json:"next_call,omitempty"`
 	PendingCalls []*record.Invocation `protobuf:"bytes,52,rep,name=pending_calls,json=pendingCalls,proto3" json:"pending_calls,omitempty"`
+	CallStats    []*CallStats         `protobuf:"bytes,53,rep,name=call_stats,json=callStats,proto3" json:"call_stats,omitempty"`
 	History      []*record.Change     `protobuf:"bytes,60,rep,name=history,proto3" json:"history,omitempty"`
 	// Cursor of the next page of the history, or 0.
 	HistoryNext int64    `protobuf:"varint,61,opt,name=history_next,json=historyNext,proto3" json:"history_next,omitempty"`
@@ -1885,6 +1927,13 @@ func (x *Response) GetNextCall() string {
 func (x *Response) GetPendingCalls() []*record.Invocation {
 	if x != nil {
 		return x.PendingCalls
+	}
+	return nil
+}
+
+func (x *Response) GetCallStats() []*CallStats {
+	if x != nil {
+		return x.CallStats
 	}
 	return nil
 }
@@ -2811,6 +2860,91 @@ func (x *Shard) GetBytes() int64 {
 	return 0
 }
 
+// CallStats is call.Stats, with times in nanoseconds.
+type CallStats struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Method        string                 `protobuf:"bytes,1,opt,name=method,proto3" json:"method,omitempty"`
+	Calls         uint64                 `protobuf:"varint,2,opt,name=calls,proto3" json:"calls,omitempty"`
+	Failures      uint64                 `protobuf:"varint,3,opt,name=failures,proto3" json:"failures,omitempty"`
+	Running       int64                  `protobuf:"varint,4,opt,name=running,proto3" json:"running,omitempty"`
+	Median        int64                  `protobuf:"varint,5,opt,name=median,proto3" json:"median,omitempty"`
+	P95           int64                  `protobuf:"varint,6,opt,name=p95,proto3" json:"p95,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CallStats) Reset() {
+	*x = CallStats{}
+	mi := &file_odgm_remote_message_message_proto_msgTypes[31]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CallStats) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CallStats) ProtoMessage() {}
+
+func (x *CallStats) ProtoReflect() protoreflect.Message {
+	mi := &file_odgm_remote_message_message_proto_msgTypes[31]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CallStats.ProtoReflect.Descriptor instead.
+func (*CallStats) Descriptor() ([]byte, []int) {
+	return file_odgm_remote_message_message_proto_rawDescGZIP(), []int{31}
+}
+
+func (x *CallStats) GetMethod() string {
+	if x != nil {
+		return x.Method
+	}
+	return ""
+}
+
+func (x *CallStats) GetCalls() uint64 {
+	if x != nil {
+		return x.Calls
+	}
+	return 0
+}
+
+func (x *CallStats) GetFailures() uint64 {
+	if x != nil {
+		return x.Failures
+	}
+	return 0
+}
+
+func (x *CallStats) GetRunning() int64 {
+	if x != nil {
+		return x.Running
+	}
+	return 0
+}
+
+func (x *CallStats) GetMedian() int64 {
+	if x != nil {
+		return x.Median
+	}
+	return 0
+}
+
+func (x *CallStats) GetP95() int64 {
+	if x != nil {
+		return x.P95
+	}
+	return 0
+}
+
 // Classes lists the classes that a node serves.
 type Classes struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
@@ -2823,7 +2957,7 @@ type Classes struct {
 
 func (x *Classes) Reset() {
 	*x = Classes{}
-	mi := &file_odgm_remote_message_message_proto_msgTypes[31]
+	mi := &file_odgm_remote_message_message_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2835,7 +2969,7 @@ func (x *Classes) String() string {
 func (*Classes) ProtoMessage() {}
 
 func (x *Classes) ProtoReflect() protoreflect.Message {
-	mi := &file_odgm_remote_message_message_proto_msgTypes[31]
+	mi := &file_odgm_remote_message_message_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2848,7 +2982,7 @@ func (x *Classes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Classes.ProtoReflect.Descriptor instead.
 func (*Classes) Descriptor() ([]byte, []int) {
-	return file_odgm_remote_message_message_proto_rawDescGZIP(), []int{31}
+	return file_odgm_remote_message_message_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Classes) GetClasses() []*Class {
@@ -2897,7 +3031,7 @@ type Class struct {
 
 func (x *Class) Reset() {
 	*x = Class{}
-	mi := &file_odgm_remote_message_message_proto_msgTypes[32]
+	mi := &file_odgm_remote_message_message_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2909,7 +3043,7 @@ func (x *Class) String() string {
 func (*Class) ProtoMessage() {}
 
 func (x *Class) ProtoReflect() protoreflect.Message {
-	mi := &file_odgm_remote_message_message_proto_msgTypes[32]
+	mi := &file_odgm_remote_message_message_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2922,7 +3056,7 @@ func (x *Class) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Class.ProtoReflect.Descriptor instead.
 func (*Class) Descriptor() ([]byte, []int) {
-	return file_odgm_remote_message_message_proto_rawDescGZIP(), []int{32}
+	return file_odgm_remote_message_message_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Class) GetName() string {
@@ -3080,7 +3214,7 @@ type Rights struct {
 
 func (x *Rights) Reset() {
 	*x = Rights{}
-	mi := &file_odgm_remote_message_message_proto_msgTypes[33]
+	mi := &file_odgm_remote_message_message_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3092,7 +3226,7 @@ func (x *Rights) String() string {
 func (*Rights) ProtoMessage() {}
 
 func (x *Rights) ProtoReflect() protoreflect.Message {
-	mi := &file_odgm_remote_message_message_proto_msgTypes[33]
+	mi := &file_odgm_remote_message_message_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3105,7 +3239,7 @@ func (x *Rights) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rights.ProtoReflect.Descriptor instead.
 func (*Rights) Descriptor() ([]byte, []int) {
-	return file_odgm_remote_message_message_proto_rawDescGZIP(), []int{33}
+	return file_odgm_remote_message_message_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Rights) GetRead() string {
@@ -3160,7 +3294,7 @@ type EntryRights struct {
 
 func (x *EntryRights) Reset() {
 	*x = EntryRights{}
-	mi := &file_odgm_remote_message_message_proto_msgTypes[34]
+	mi := &file_odgm_remote_message_message_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3172,7 +3306,7 @@ func (x *EntryRights) String() string {
 func (*EntryRights) ProtoMessage() {}
 
 func (x *EntryRights) ProtoReflect() protoreflect.Message {
-	mi := &file_odgm_remote_message_message_proto_msgTypes[34]
+	mi := &file_odgm_remote_message_message_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3185,7 +3319,7 @@ func (x *EntryRights) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EntryRights.ProtoReflect.Descriptor instead.
 func (*EntryRights) Descriptor() ([]byte, []int) {
-	return file_odgm_remote_message_message_proto_rawDescGZIP(), []int{34}
+	return file_odgm_remote_message_message_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *EntryRights) GetRead() string {
@@ -3212,7 +3346,7 @@ type Devices struct {
 
 func (x *Devices) Reset() {
 	*x = Devices{}
-	mi := &file_odgm_remote_message_message_proto_msgTypes[35]
+	mi := &file_odgm_remote_message_message_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3224,7 +3358,7 @@ func (x *Devices) String() string {
 func (*Devices) ProtoMessage() {}
 
 func (x *Devices) ProtoReflect() protoreflect.Message {
-	mi := &file_odgm_remote_message_message_proto_msgTypes[35]
+	mi := &file_odgm_remote_message_message_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3237,7 +3371,7 @@ func (x *Devices) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Devices.ProtoReflect.Descriptor instead.
 func (*Devices) Descriptor() ([]byte, []int) {
-	return file_odgm_remote_message_message_proto_rawDescGZIP(), []int{35}
+	return file_odgm_remote_message_message_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *Devices) GetOfflineAfter() int64 {
@@ -3264,7 +3398,7 @@ type Method struct {
 
 func (x *Method) Reset() {
 	*x = Method{}
-	mi := &file_odgm_remote_message_message_proto_msgTypes[36]
+	mi := &file_odgm_remote_message_message_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3276,7 +3410,7 @@ func (x *Method) String() string {
 func (*Method) ProtoMessage() {}
 
 func (x *Method) ProtoReflect() protoreflect.Message {
-	mi := &file_odgm_remote_message_message_proto_msgTypes[36]
+	mi := &file_odgm_remote_message_message_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3289,7 +3423,7 @@ func (x *Method) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Method.ProtoReflect.Descriptor instead.
 func (*Method) Descriptor() ([]byte, []int) {
-	return file_odgm_remote_message_message_proto_rawDescGZIP(), []int{36}
+	return file_odgm_remote_message_message_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *Method) GetName() string {
@@ -3368,7 +3502,7 @@ type Subscription struct {
 
 func (x *Subscription) Reset() {
 	*x = Subscription{}
-	mi := &file_odgm_remote_message_message_proto_msgTypes[37]
+	mi := &file_odgm_remote_message_message_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3380,7 +3514,7 @@ func (x *Subscription) String() string {
 func (*Subscription) ProtoMessage() {}
 
 func (x *Subscription) ProtoReflect() protoreflect.Message {
-	mi := &file_odgm_remote_message_message_proto_msgTypes[37]
+	mi := &file_odgm_remote_message_message_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3393,7 +3527,7 @@ func (x *Subscription) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Subscription.ProtoReflect.Descriptor instead.
 func (*Subscription) Descriptor() ([]byte, []int) {
-	return file_odgm_remote_message_message_proto_rawDescGZIP(), []int{37}
+	return file_odgm_remote_message_message_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *Subscription) GetType() string {
@@ -3445,7 +3579,7 @@ type Retention struct {
 
 func (x *Retention) Reset() {
 	*x = Retention{}
-	mi := &file_odgm_remote_message_message_proto_msgTypes[38]
+	mi := &file_odgm_remote_message_message_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3457,7 +3591,7 @@ func (x *Retention) String() string {
 func (*Retention) ProtoMessage() {}
 
 func (x *Retention) ProtoReflect() protoreflect.Message {
-	mi := &file_odgm_remote_message_message_proto_msgTypes[38]
+	mi := &file_odgm_remote_message_message_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3470,7 +3604,7 @@ func (x *Retention) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Retention.ProtoReflect.Descriptor instead.
 func (*Retention) Descriptor() ([]byte, []int) {
-	return file_odgm_remote_message_message_proto_rawDescGZIP(), []int{38}
+	return file_odgm_remote_message_message_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *Retention) GetOff() bool {
@@ -3530,7 +3664,7 @@ type Query struct {
 
 func (x *Query) Reset() {
 	*x = Query{}
-	mi := &file_odgm_remote_message_message_proto_msgTypes[39]
+	mi := &file_odgm_remote_message_message_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3542,7 +3676,7 @@ func (x *Query) String() string {
 func (*Query) ProtoMessage() {}
 
 func (x *Query) ProtoReflect() protoreflect.Message {
-	mi := &file_odgm_remote_message_message_proto_msgTypes[39]
+	mi := &file_odgm_remote_message_message_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3555,7 +3689,7 @@ func (x *Query) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Query.ProtoReflect.Descriptor instead.
 func (*Query) Descriptor() ([]byte, []int) {
-	return file_odgm_remote_message_message_proto_rawDescGZIP(), []int{39}
+	return file_odgm_remote_message_message_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *Query) GetWhere() string {
@@ -3610,7 +3744,7 @@ type Found struct {
 
 func (x *Found) Reset() {
 	*x = Found{}
-	mi := &file_odgm_remote_message_message_proto_msgTypes[40]
+	mi := &file_odgm_remote_message_message_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3622,7 +3756,7 @@ func (x *Found) String() string {
 func (*Found) ProtoMessage() {}
 
 func (x *Found) ProtoReflect() protoreflect.Message {
-	mi := &file_odgm_remote_message_message_proto_msgTypes[40]
+	mi := &file_odgm_remote_message_message_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3635,7 +3769,7 @@ func (x *Found) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Found.ProtoReflect.Descriptor instead.
 func (*Found) Descriptor() ([]byte, []int) {
-	return file_odgm_remote_message_message_proto_rawDescGZIP(), []int{40}
+	return file_odgm_remote_message_message_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *Found) GetObjects() []*Object {
@@ -3665,7 +3799,7 @@ type Summary struct {
 
 func (x *Summary) Reset() {
 	*x = Summary{}
-	mi := &file_odgm_remote_message_message_proto_msgTypes[41]
+	mi := &file_odgm_remote_message_message_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3677,7 +3811,7 @@ func (x *Summary) String() string {
 func (*Summary) ProtoMessage() {}
 
 func (x *Summary) ProtoReflect() protoreflect.Message {
-	mi := &file_odgm_remote_message_message_proto_msgTypes[41]
+	mi := &file_odgm_remote_message_message_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3690,7 +3824,7 @@ func (x *Summary) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Summary.ProtoReflect.Descriptor instead.
 func (*Summary) Descriptor() ([]byte, []int) {
-	return file_odgm_remote_message_message_proto_rawDescGZIP(), []int{41}
+	return file_odgm_remote_message_message_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *Summary) GetWhere() string {
@@ -3731,7 +3865,7 @@ type Function struct {
 
 func (x *Function) Reset() {
 	*x = Function{}
-	mi := &file_odgm_remote_message_message_proto_msgTypes[42]
+	mi := &file_odgm_remote_message_message_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3743,7 +3877,7 @@ func (x *Function) String() string {
 func (*Function) ProtoMessage() {}
 
 func (x *Function) ProtoReflect() protoreflect.Message {
-	mi := &file_odgm_remote_message_message_proto_msgTypes[42]
+	mi := &file_odgm_remote_message_message_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3756,7 +3890,7 @@ func (x *Function) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Function.ProtoReflect.Descriptor instead.
 func (*Function) Descriptor() ([]byte, []int) {
-	return file_odgm_remote_message_message_proto_rawDescGZIP(), []int{42}
+	return file_odgm_remote_message_message_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *Function) GetName() string {
@@ -3784,7 +3918,7 @@ type Group struct {
 
 func (x *Group) Reset() {
 	*x = Group{}
-	mi := &file_odgm_remote_message_message_proto_msgTypes[43]
+	mi := &file_odgm_remote_message_message_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3796,7 +3930,7 @@ func (x *Group) String() string {
 func (*Group) ProtoMessage() {}
 
 func (x *Group) ProtoReflect() protoreflect.Message {
-	mi := &file_odgm_remote_message_message_proto_msgTypes[43]
+	mi := &file_odgm_remote_message_message_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3809,7 +3943,7 @@ func (x *Group) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Group.ProtoReflect.Descriptor instead.
 func (*Group) Descriptor() ([]byte, []int) {
-	return file_odgm_remote_message_message_proto_rawDescGZIP(), []int{43}
+	return file_odgm_remote_message_message_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *Group) GetBy() [][]byte {
@@ -3842,7 +3976,7 @@ type Index struct {
 
 func (x *Index) Reset() {
 	*x = Index{}
-	mi := &file_odgm_remote_message_message_proto_msgTypes[44]
+	mi := &file_odgm_remote_message_message_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3854,7 +3988,7 @@ func (x *Index) String() string {
 func (*Index) ProtoMessage() {}
 
 func (x *Index) ProtoReflect() protoreflect.Message {
-	mi := &file_odgm_remote_message_message_proto_msgTypes[44]
+	mi := &file_odgm_remote_message_message_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3867,7 +4001,7 @@ func (x *Index) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Index.ProtoReflect.Descriptor instead.
 func (*Index) Descriptor() ([]byte, []int) {
-	return file_odgm_remote_message_message_proto_rawDescGZIP(), []int{44}
+	return file_odgm_remote_message_message_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *Index) GetEntry() string {
@@ -3923,7 +4057,7 @@ var File_odgm_remote_message_message_proto protoreflect.FileDescriptor
 
 const file_odgm_remote_message_message_proto_rawDesc = "" +
 	"\n" +
-	"!odgm/remote/message/message.proto\x12\x10oaas.odgm.remote\x1a\x13api/oprc/data.proto\x1a\x18odgm/record/record.proto\"\xf6\v\n" +
+	"!odgm/remote/message/message.proto\x12\x10oaas.odgm.remote\x1a\x13api/oprc/data.proto\x1a\x18odgm/record/record.proto\"\x95\f\n" +
 	"\aRequest\x12\x14\n" +
 	"\x05class\x18\x01 \x01(\tR\x05class\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\x11R\tpartition\x12\x16\n" +
@@ -3965,7 +4099,9 @@ const file_odgm_remote_message_message_proto_rawDesc = "" +
 	"\n" +
 	"bulk_calls\x182 \x01(\v2\x1b.oaas.odgm.remote.BulkCallsR\tbulkCalls\x12\x14\n" +
 	"\x05bulks\x183 \x01(\bR\x05bulks\x12;\n" +
-	"\rpending_calls\x184 \x01(\v2\x16.oaas.odgm.remote.PageR\fpendingCalls\x12*\n" +
+	"\rpending_calls\x184 \x01(\v2\x16.oaas.odgm.remote.PageR\fpendingCalls\x12\x1d\n" +
+	"\n" +
+	"call_stats\x185 \x01(\bR\tcallStats\x12*\n" +
 	"\x04past\x18< \x01(\v2\x16.oaas.odgm.remote.PastR\x04past\x123\n" +
 	"\ahistory\x18= \x01(\v2\x19.oaas.odgm.remote.HistoryR\ahistory\x120\n" +
 	"\x06series\x18> \x01(\v2\x18.oaas.odgm.remote.SeriesR\x06series\x125\n" +
@@ -3975,12 +4111,13 @@ const file_odgm_remote_message_message_proto_rawDesc = "" +
 	"\bSelector\x12\x10\n" +
 	"\x03all\x18\x01 \x01(\bR\x03all\x12\x12\n" +
 	"\x04keys\x18\x02 \x03(\tR\x04keys\x12\x1a\n" +
-	"\bprefixes\x18\x03 \x03(\tR\bprefixes\"\xa0\x01\n" +
+	"\bprefixes\x18\x03 \x03(\tR\bprefixes\"\xb4\x01\n" +
 	"\x05Entry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x12\n" +
 	"\x04data\x18\x02 \x01(\fR\x04data\x12!\n" +
 	"\x04type\x18\x03 \x01(\x0e2\r.oprc.ValTypeR\x04type\x12\x18\n" +
-	"\aversion\x18\x04 \x01(\x04R\aversion\x12\x18\n" +
+	"\aversion\x18\x04 \x01(\x04R\aversion\x12\x12\n" +
+	"\x04size\x18\x05 \x01(\x03R\x04size\x12\x18\n" +
 	"\aexpires\x18( \x01(\x03R\aexpires\x12\x1a\n" +
 	"\bmeasured\x18F \x01(\x03R\bmeasured\"\xd9\x03\n" +
 	"\x05Write\x12+\n" +
@@ -4013,11 +4150,12 @@ const file_odgm_remote_message_message_proto_rawDesc = "" +
 	"\x06Series\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05since\x18\x02 \x01(\x03R\x05since\x12\x1a\n" +
-	"\binterval\x18\x03 \x01(\x03R\binterval\"L\n" +
+	"\binterval\x18\x03 \x01(\x03R\binterval\"^\n" +
 	"\x04Page\x12\x16\n" +
 	"\x06prefix\x18\x01 \x01(\tR\x06prefix\x12\x14\n" +
 	"\x05limit\x18\x02 \x01(\x05R\x05limit\x12\x16\n" +
-	"\x06cursor\x18\x03 \x01(\fR\x06cursor\"\x84\x04\n" +
+	"\x06cursor\x18\x03 \x01(\fR\x06cursor\x12\x10\n" +
+	"\x03cut\x18\x04 \x01(\x05R\x03cut\"\xb6\x04\n" +
 	"\x06Invoke\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
 	"\x06method\x18\x02 \x01(\tR\x06method\x12\x18\n" +
@@ -4032,7 +4170,9 @@ const file_odgm_remote_message_message_proto_rawDesc = "" +
 	" \x01(\rR\x05depth\x12\x14\n" +
 	"\x05async\x18\v \x01(\bR\x05async\x12\x14\n" +
 	"\x05delay\x18\f \x01(\x03R\x05delay\x12\x16\n" +
-	"\x06client\x18\r \x01(\tR\x06client\x12\x19\n" +
+	"\x06client\x18\r \x01(\tR\x06client\x12\x18\n" +
+	"\asubject\x18\x0e \x01(\tR\asubject\x12\x16\n" +
+	"\x06issuer\x18\x0f \x01(\tR\x06issuer\x12\x19\n" +
 	"\x05where\x182 \x01(\tH\x00R\x05where\x88\x01\x01\x12\x14\n" +
 	"\x05every\x183 \x01(\x03R\x05every\x1a:\n" +
 	"\fOptionsEntry\x12\x10\n" +
@@ -4080,8 +4220,7 @@ const file_odgm_remote_message_message_proto_rawDesc = "" +
 	"\x04drop\x18\x03 \x01(\bR\x04drop\"5\n" +
 	"\aReadLog\x12\x14\n" +
 	"\x05after\x18\x01 \x01(\x04R\x05after\x12\x14\n" +
-	"\x05limit\x18\x02 \x01(\x05R\x05limit\"\xc7\n" +
-	"\n" +
+	"\x05limit\x18\x02 \x01(\x05R\x05limit\"\x83\v\n" +
 	"\bResponse\x123\n" +
 	"\afailure\x18\x01 \x01(\v2\x19.oaas.odgm.remote.FailureR\afailure\x12\x18\n" +
 	"\arefused\x18\x02 \x01(\bR\arefused\x12\x10\n" +
@@ -4115,7 +4254,9 @@ const file_odgm_remote_message_message_proto_rawDesc = "" +
 	"\n" +
 	"bulk_calls\x182 \x03(\v2\x1c.oaas.odgm.record.InvocationR\tbulkCalls\x12\x1b\n" +
 	"\tnext_call\x183 \x01(\tR\bnextCall\x12A\n" +
-	"\rpending_calls\x184 \x03(\v2\x1c.oaas.odgm.record.InvocationR\fpendingCalls\x122\n" +
+	"\rpending_calls\x184 \x03(\v2\x1c.oaas.odgm.record.InvocationR\fpendingCalls\x12:\n" +
+	"\n" +
+	"call_stats\x185 \x03(\v2\x1b.oaas.odgm.remote.CallStatsR\tcallStats\x122\n" +
 	"\ahistory\x18< \x03(\v2\x18.oaas.odgm.record.ChangeR\ahistory\x12!\n" +
 	"\fhistory_next\x18= \x01(\x03R\vhistoryNext\x12/\n" +
 	"\x06series\x18> \x03(\v2\x17.oaas.odgm.remote.PointR\x06series\x12\x16\n" +
@@ -4190,7 +4331,14 @@ const file_odgm_remote_message_message_proto_rawDesc = "" +
 	"\aobjects\x18\x03 \x01(\x04R\aobjects\x12\x16\n" +
 	"\x06outbox\x18\x04 \x01(\x04R\x06outbox\x12!\n" +
 	"\fdead_letters\x18\x05 \x01(\x04R\vdeadLetters\x12\x14\n" +
-	"\x05bytes\x18\x06 \x01(\x03R\x05bytes\"V\n" +
+	"\x05bytes\x18\x06 \x01(\x03R\x05bytes\"\x99\x01\n" +
+	"\tCallStats\x12\x16\n" +
+	"\x06method\x18\x01 \x01(\tR\x06method\x12\x14\n" +
+	"\x05calls\x18\x02 \x01(\x04R\x05calls\x12\x1a\n" +
+	"\bfailures\x18\x03 \x01(\x04R\bfailures\x12\x18\n" +
+	"\arunning\x18\x04 \x01(\x03R\arunning\x12\x16\n" +
+	"\x06median\x18\x05 \x01(\x03R\x06median\x12\x10\n" +
+	"\x03p95\x18\x06 \x01(\x03R\x03p95\"V\n" +
 	"\aClasses\x121\n" +
 	"\aclasses\x18\x01 \x03(\v2\x17.oaas.odgm.remote.ClassR\aclasses\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress\"\xf7\x06\n" +
@@ -4310,7 +4458,7 @@ func file_odgm_remote_message_message_proto_rawDescGZIP() []byte {
 	return file_odgm_remote_message_message_proto_rawDescData
 }
 
-var file_odgm_remote_message_message_proto_msgTypes = make([]protoimpl.MessageInfo, 49)
+var file_odgm_remote_message_message_proto_msgTypes = make([]protoimpl.MessageInfo, 50)
 var file_odgm_remote_message_message_proto_goTypes = []any{
 	(*Request)(nil),             // 0: oaas.odgm.remote.Request
 	(*Selector)(nil),            // 1: oaas.odgm.remote.Selector
@@ -4343,37 +4491,38 @@ var file_odgm_remote_message_message_proto_goTypes = []any{
 	(*Commit)(nil),              // 28: oaas.odgm.remote.Commit
 	(*Span)(nil),                // 29: oaas.odgm.remote.Span
 	(*Shard)(nil),               // 30: oaas.odgm.remote.Shard
-	(*Classes)(nil),             // 31: oaas.odgm.remote.Classes
-	(*Class)(nil),               // 32: oaas.odgm.remote.Class
-	(*Rights)(nil),              // 33: oaas.odgm.remote.Rights
-	(*EntryRights)(nil),         // 34: oaas.odgm.remote.EntryRights
-	(*Devices)(nil),             // 35: oaas.odgm.remote.Devices
-	(*Method)(nil),              // 36: oaas.odgm.remote.Method
-	(*Subscription)(nil),        // 37: oaas.odgm.remote.Subscription
-	(*Retention)(nil),           // 38: oaas.odgm.remote.Retention
-	(*Query)(nil),               // 39: oaas.odgm.remote.Query
-	(*Found)(nil),               // 40: oaas.odgm.remote.Found
-	(*Summary)(nil),             // 41: oaas.odgm.remote.Summary
-	(*Function)(nil),            // 42: oaas.odgm.remote.Function
-	(*Group)(nil),               // 43: oaas.odgm.remote.Group
-	(*Index)(nil),               // 44: oaas.odgm.remote.Index
-	nil,                         // 45: oaas.odgm.remote.Invoke.OptionsEntry
-	nil,                         // 46: oaas.odgm.remote.Class.AccessEntry
-	nil,                         // 47: oaas.odgm.remote.Rights.MethodsEntry
-	nil,                         // 48: oaas.odgm.remote.Rights.EntriesEntry
-	(*record.Request)(nil),      // 49: oaas.odgm.record.Request
-	(oprc.ValType)(0),           // 50: oprc.ValType
-	(*oprc.ObjectEvent)(nil),    // 51: oprc.ObjectEvent
-	(*record.Expect)(nil),       // 52: oaas.odgm.record.Expect
-	(*record.Presence)(nil),     // 53: oaas.odgm.record.Presence
-	(record.InvocationState)(0), // 54: oaas.odgm.record.InvocationState
-	(*record.Invocation)(nil),   // 55: oaas.odgm.record.Invocation
-	(*record.Event)(nil),        // 56: oaas.odgm.record.Event
-	(*record.NamedTimer)(nil),   // 57: oaas.odgm.record.NamedTimer
-	(*record.Change)(nil),       // 58: oaas.odgm.record.Change
-	(*record.ClassTrigger)(nil), // 59: oaas.odgm.record.ClassTrigger
-	(*record.EntryType)(nil),    // 60: oaas.odgm.record.EntryType
-	(*record.EntryTtl)(nil),     // 61: oaas.odgm.record.EntryTtl
+	(*CallStats)(nil),           // 31: oaas.odgm.remote.CallStats
+	(*Classes)(nil),             // 32: oaas.odgm.remote.Classes
+	(*Class)(nil),               // 33: oaas.odgm.remote.Class
+	(*Rights)(nil),              // 34: oaas.odgm.remote.Rights
+	(*EntryRights)(nil),         // 35: oaas.odgm.remote.EntryRights
+	(*Devices)(nil),             // 36: oaas.odgm.remote.Devices
+	(*Method)(nil),              // 37: oaas.odgm.remote.Method
+	(*Subscription)(nil),        // 38: oaas.odgm.remote.Subscription
+	(*Retention)(nil),           // 39: oaas.odgm.remote.Retention
+	(*Query)(nil),               // 40: oaas.odgm.remote.Query
+	(*Found)(nil),               // 41: oaas.odgm.remote.Found
+	(*Summary)(nil),             // 42: oaas.odgm.remote.Summary
+	(*Function)(nil),            // 43: oaas.odgm.remote.Function
+	(*Group)(nil),               // 44: oaas.odgm.remote.Group
+	(*Index)(nil),               // 45: oaas.odgm.remote.Index
+	nil,                         // 46: oaas.odgm.remote.Invoke.OptionsEntry
+	nil,                         // 47: oaas.odgm.remote.Class.AccessEntry
+	nil,                         // 48: oaas.odgm.remote.Rights.MethodsEntry
+	nil,                         // 49: oaas.odgm.remote.Rights.EntriesEntry
+	(*record.Request)(nil),      // 50: oaas.odgm.record.Request
+	(oprc.ValType)(0),           // 51: oprc.ValType
+	(*oprc.ObjectEvent)(nil),    // 52: oprc.ObjectEvent
+	(*record.Expect)(nil),       // 53: oaas.odgm.record.Expect
+	(*record.Presence)(nil),     // 54: oaas.odgm.record.Presence
+	(record.InvocationState)(0), // 55: oaas.odgm.record.InvocationState
+	(*record.Invocation)(nil),   // 56: oaas.odgm.record.Invocation
+	(*record.Event)(nil),        // 57: oaas.odgm.record.Event
+	(*record.NamedTimer)(nil),   // 58: oaas.odgm.record.NamedTimer
+	(*record.Change)(nil),       // 59: oaas.odgm.record.Change
+	(*record.ClassTrigger)(nil), // 60: oaas.odgm.record.ClassTrigger
+	(*record.EntryType)(nil),    // 61: oaas.odgm.record.EntryType
+	(*record.EntryTtl)(nil),     // 62: oaas.odgm.record.EntryTtl
 }
 var file_odgm_remote_message_message_proto_depIdxs = []int32{
 	1,  // 0: oaas.odgm.remote.Request.get:type_name -> oaas.odgm.remote.Selector
@@ -4387,75 +4536,76 @@ var file_odgm_remote_message_message_proto_depIdxs = []int32{
 	15, // 8: oaas.odgm.remote.Request.replay:type_name -> oaas.odgm.remote.Replay
 	16, // 9: oaas.odgm.remote.Request.read_log:type_name -> oaas.odgm.remote.ReadLog
 	10, // 10: oaas.odgm.remote.Request.set_timer:type_name -> oaas.odgm.remote.SetTimer
-	39, // 11: oaas.odgm.remote.Request.query:type_name -> oaas.odgm.remote.Query
-	41, // 12: oaas.odgm.remote.Request.summary:type_name -> oaas.odgm.remote.Summary
+	40, // 11: oaas.odgm.remote.Request.query:type_name -> oaas.odgm.remote.Query
+	42, // 12: oaas.odgm.remote.Request.summary:type_name -> oaas.odgm.remote.Summary
 	9,  // 13: oaas.odgm.remote.Request.bulk_calls:type_name -> oaas.odgm.remote.BulkCalls
 	7,  // 14: oaas.odgm.remote.Request.pending_calls:type_name -> oaas.odgm.remote.Page
 	4,  // 15: oaas.odgm.remote.Request.past:type_name -> oaas.odgm.remote.Past
 	5,  // 16: oaas.odgm.remote.Request.history:type_name -> oaas.odgm.remote.History
 	6,  // 17: oaas.odgm.remote.Request.series:type_name -> oaas.odgm.remote.Series
-	49, // 18: oaas.odgm.remote.Request.identity:type_name -> oaas.odgm.record.Request
-	50, // 19: oaas.odgm.remote.Entry.type:type_name -> oprc.ValType
+	50, // 18: oaas.odgm.remote.Request.identity:type_name -> oaas.odgm.record.Request
+	51, // 19: oaas.odgm.remote.Entry.type:type_name -> oprc.ValType
 	2,  // 20: oaas.odgm.remote.Write.puts:type_name -> oaas.odgm.remote.Entry
-	51, // 21: oaas.odgm.remote.Write.triggers:type_name -> oprc.ObjectEvent
-	52, // 22: oaas.odgm.remote.Write.expect:type_name -> oaas.odgm.record.Expect
+	52, // 21: oaas.odgm.remote.Write.triggers:type_name -> oprc.ObjectEvent
+	53, // 22: oaas.odgm.remote.Write.expect:type_name -> oaas.odgm.record.Expect
 	4,  // 23: oaas.odgm.remote.Write.revert:type_name -> oaas.odgm.remote.Past
-	53, // 24: oaas.odgm.remote.Write.presence:type_name -> oaas.odgm.record.Presence
+	54, // 24: oaas.odgm.remote.Write.presence:type_name -> oaas.odgm.record.Presence
 	1,  // 25: oaas.odgm.remote.Past.entries:type_name -> oaas.odgm.remote.Selector
-	45, // 26: oaas.odgm.remote.Invoke.options:type_name -> oaas.odgm.remote.Invoke.OptionsEntry
+	46, // 26: oaas.odgm.remote.Invoke.options:type_name -> oaas.odgm.remote.Invoke.OptionsEntry
 	11, // 27: oaas.odgm.remote.Invoke.header:type_name -> oaas.odgm.remote.Header
-	54, // 28: oaas.odgm.remote.BulkCalls.state:type_name -> oaas.odgm.record.InvocationState
+	55, // 28: oaas.odgm.remote.BulkCalls.state:type_name -> oaas.odgm.record.InvocationState
 	19, // 29: oaas.odgm.remote.Response.failure:type_name -> oaas.odgm.remote.Failure
 	21, // 30: oaas.odgm.remote.Response.object:type_name -> oaas.odgm.remote.Object
 	2,  // 31: oaas.odgm.remote.Response.entry:type_name -> oaas.odgm.remote.Entry
 	23, // 32: oaas.odgm.remote.Response.written:type_name -> oaas.odgm.remote.Written
 	22, // 33: oaas.odgm.remote.Response.objects:type_name -> oaas.odgm.remote.Objects
 	24, // 34: oaas.odgm.remote.Response.answer:type_name -> oaas.odgm.remote.Answer
-	55, // 35: oaas.odgm.remote.Response.invocation:type_name -> oaas.odgm.record.Invocation
+	56, // 35: oaas.odgm.remote.Response.invocation:type_name -> oaas.odgm.record.Invocation
 	25, // 36: oaas.odgm.remote.Response.dispatched:type_name -> oaas.odgm.remote.Dispatched
-	56, // 37: oaas.odgm.remote.Response.letters:type_name -> oaas.odgm.record.Event
+	57, // 37: oaas.odgm.remote.Response.letters:type_name -> oaas.odgm.record.Event
 	27, // 38: oaas.odgm.remote.Response.changes:type_name -> oaas.odgm.remote.Changes
 	29, // 39: oaas.odgm.remote.Response.spans:type_name -> oaas.odgm.remote.Span
-	31, // 40: oaas.odgm.remote.Response.classes:type_name -> oaas.odgm.remote.Classes
+	32, // 40: oaas.odgm.remote.Response.classes:type_name -> oaas.odgm.remote.Classes
 	30, // 41: oaas.odgm.remote.Response.shards:type_name -> oaas.odgm.remote.Shard
-	57, // 42: oaas.odgm.remote.Response.timers:type_name -> oaas.odgm.record.NamedTimer
-	40, // 43: oaas.odgm.remote.Response.found:type_name -> oaas.odgm.remote.Found
-	43, // 44: oaas.odgm.remote.Response.groups:type_name -> oaas.odgm.remote.Group
-	44, // 45: oaas.odgm.remote.Response.indexes:type_name -> oaas.odgm.remote.Index
-	55, // 46: oaas.odgm.remote.Response.bulk_calls:type_name -> oaas.odgm.record.Invocation
-	55, // 47: oaas.odgm.remote.Response.pending_calls:type_name -> oaas.odgm.record.Invocation
-	58, // 48: oaas.odgm.remote.Response.history:type_name -> oaas.odgm.record.Change
-	18, // 49: oaas.odgm.remote.Response.series:type_name -> oaas.odgm.remote.Point
-	20, // 50: oaas.odgm.remote.Object.meta:type_name -> oaas.odgm.remote.Meta
-	51, // 51: oaas.odgm.remote.Object.triggers:type_name -> oprc.ObjectEvent
-	2,  // 52: oaas.odgm.remote.Object.entries:type_name -> oaas.odgm.remote.Entry
-	20, // 53: oaas.odgm.remote.Objects.metas:type_name -> oaas.odgm.remote.Meta
-	11, // 54: oaas.odgm.remote.Answer.header:type_name -> oaas.odgm.remote.Header
-	26, // 55: oaas.odgm.remote.Dispatched.calls:type_name -> oaas.odgm.remote.DispatchedCall
-	19, // 56: oaas.odgm.remote.DispatchedCall.failure:type_name -> oaas.odgm.remote.Failure
-	28, // 57: oaas.odgm.remote.Changes.commits:type_name -> oaas.odgm.remote.Commit
-	58, // 58: oaas.odgm.remote.Commit.changes:type_name -> oaas.odgm.record.Change
-	32, // 59: oaas.odgm.remote.Classes.classes:type_name -> oaas.odgm.remote.Class
-	36, // 60: oaas.odgm.remote.Class.methods:type_name -> oaas.odgm.remote.Method
-	59, // 61: oaas.odgm.remote.Class.triggers:type_name -> oaas.odgm.record.ClassTrigger
-	37, // 62: oaas.odgm.remote.Class.subscriptions:type_name -> oaas.odgm.remote.Subscription
-	38, // 63: oaas.odgm.remote.Class.changes:type_name -> oaas.odgm.remote.Retention
-	46, // 64: oaas.odgm.remote.Class.access:type_name -> oaas.odgm.remote.Class.AccessEntry
-	60, // 65: oaas.odgm.remote.Class.entries:type_name -> oaas.odgm.record.EntryType
-	61, // 66: oaas.odgm.remote.Class.entry_ttls:type_name -> oaas.odgm.record.EntryTtl
-	35, // 67: oaas.odgm.remote.Class.devices:type_name -> oaas.odgm.remote.Devices
-	33, // 68: oaas.odgm.remote.Class.rights:type_name -> oaas.odgm.remote.Rights
-	47, // 69: oaas.odgm.remote.Rights.methods:type_name -> oaas.odgm.remote.Rights.MethodsEntry
-	48, // 70: oaas.odgm.remote.Rights.entries:type_name -> oaas.odgm.remote.Rights.EntriesEntry
-	1,  // 71: oaas.odgm.remote.Method.state:type_name -> oaas.odgm.remote.Selector
-	21, // 72: oaas.odgm.remote.Found.objects:type_name -> oaas.odgm.remote.Object
-	42, // 73: oaas.odgm.remote.Summary.functions:type_name -> oaas.odgm.remote.Function
-	34, // 74: oaas.odgm.remote.Rights.EntriesEntry.value:type_name -> oaas.odgm.remote.EntryRights
-	75, // [75:75] is the sub-list for method output_type
-	75, // [75:75] is the sub-list for method input_type
-	75, // [75:75] is the sub-list for extension type_name
-	75, // [75:75] is the sub-list for extension extendee
-	0,  // [0:75] is the sub-list for field type_name
+	58, // 42: oaas.odgm.remote.Response.timers:type_name -> oaas.odgm.record.NamedTimer
+	41, // 43: oaas.odgm.remote.Response.found:type_name -> oaas.odgm.remote.Found
+	44, // 44: oaas.odgm.remote.Response.groups:type_name -> oaas.odgm.remote.Group
+	45, // 45: oaas.odgm.remote.Response.indexes:type_name -> oaas.odgm.remote.Index
+	56, // 46: oaas.odgm.remote.Response.bulk_calls:type_name -> oaas.odgm.record.Invocation
+	56, // 47: oaas.odgm.remote.Response.pending_calls:type_name -> oaas.odgm.record.Invocation
+	31, // 48: oaas.odgm.remote.Response.call_stats:type_name -> oaas.odgm.remote.CallStats
+	59, // 49: oaas.odgm.remote.Response.history:type_name -> oaas.odgm.record.Change
+	18, // 50: oaas.odgm.remote.Response.series:type_name -> oaas.odgm.remote.Point
+	20, // 51: oaas.odgm.remote.Object.meta:type_name -> oaas.odgm.remote.Meta
+	52, // 52: oaas.odgm.remote.Object.triggers:type_name -> oprc.ObjectEvent
+	2,  // 53: oaas.odgm.remote.Object.entries:type_name -> oaas.odgm.remote.Entry
+	20, // 54: oaas.odgm.remote.Objects.metas:type_name -> oaas.odgm.remote.Meta
+	11, // 55: oaas.odgm.remote.Answer.header:type_name -> oaas.odgm.remote.Header
+	26, // 56: oaas.odgm.remote.Dispatched.calls:type_name -> oaas.odgm.remote.DispatchedCall
+	19, // 57: oaas.odgm.remote.DispatchedCall.failure:type_name -> oaas.odgm.remote.Failure
+	28, // 58: oaas.odgm.remote.Changes.commits:type_name -> oaas.odgm.remote.Commit
+	59, // 59: oaas.odgm.remote.Commit.changes:type_name -> oaas.odgm.record.Change
+	33, // 60: oaas.odgm.remote.Classes.classes:type_name -> oaas.odgm.remote.Class
+	37, // 61: oaas.odgm.remote.Class.methods:type_name -> oaas.odgm.remote.Method
+	60, // 62: oaas.odgm.remote.Class.triggers:type_name -> oaas.odgm.record.ClassTrigger
+	38, // 63: oaas.odgm.remote.Class.subscriptions:type_name -> oaas.odgm.remote.Subscription
+	39, // 64: oaas.odgm.remote.Class.changes:type_name -> oaas.odgm.remote.Retention
+	47, // 65: oaas.odgm.remote.Class.access:type_name -> oaas.odgm.remote.Class.AccessEntry
+	61, // 66: oaas.odgm.remote.Class.entries:type_name -> oaas.odgm.record.EntryType
+	62, // 67: oaas.odgm.remote.Class.entry_ttls:type_name -> oaas.odgm.record.EntryTtl
+	36, // 68: oaas.odgm.remote.Class.devices:type_name -> oaas.odgm.remote.Devices
+	34, // 69: oaas.odgm.remote.Class.rights:type_name -> oaas.odgm.remote.Rights
+	48, // 70: oaas.odgm.remote.Rights.methods:type_name -> oaas.odgm.remote.Rights.MethodsEntry
+	49, // 71: oaas.odgm.remote.Rights.entries:type_name -> oaas.odgm.remote.Rights.EntriesEntry
+	1,  // 72: oaas.odgm.remote.Method.state:type_name -> oaas.odgm.remote.Selector
+	21, // 73: oaas.odgm.remote.Found.objects:type_name -> oaas.odgm.remote.Object
+	43, // 74: oaas.odgm.remote.Summary.functions:type_name -> oaas.odgm.remote.Function
+	35, // 75: oaas.odgm.remote.Rights.EntriesEntry.value:type_name -> oaas.odgm.remote.EntryRights
+	76, // [76:76] is the sub-list for method output_type
+	76, // [76:76] is the sub-list for method input_type
+	76, // [76:76] is the sub-list for extension type_name
+	76, // [76:76] is the sub-list for extension extendee
+	0,  // [0:76] is the sub-list for field type_name
 }
 
 func init() { file_odgm_remote_message_message_proto_init() }
@@ -4469,14 +4619,14 @@ func file_odgm_remote_message_message_proto_init() {
 	file_odgm_remote_message_message_proto_msgTypes[21].OneofWrappers = []any{}
 	file_odgm_remote_message_message_proto_msgTypes[22].OneofWrappers = []any{}
 	file_odgm_remote_message_message_proto_msgTypes[24].OneofWrappers = []any{}
-	file_odgm_remote_message_message_proto_msgTypes[40].OneofWrappers = []any{}
+	file_odgm_remote_message_message_proto_msgTypes[41].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_odgm_remote_message_message_proto_rawDesc), len(file_odgm_remote_message_message_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   49,
+			NumMessages:   50,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

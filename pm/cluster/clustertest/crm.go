@@ -11,9 +11,11 @@ import (
 	"slices"
 	"sync"
 	"testing"
+	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
@@ -26,6 +28,7 @@ type CRM struct {
 	control.UnimplementedDeploymentServiceServer
 	control.UnimplementedCrmInfoServiceServer
 	control.UnimplementedTopologyServiceServer
+	control.UnimplementedOutputServiceServer
 
 	t       *testing.T
 	address string
@@ -59,6 +62,10 @@ type Behavior struct {
 	Calls int
 	// Purged lists the ids that were deleted with purge.
 	Purged []string
+	// Printed are the lines of the functions, by their keys.
+	Printed map[string][]string
+	// Silent makes requests for them hang.
+	Silent bool
 }
 
 // Unit is a unit in the version that was requested last.
@@ -91,6 +98,7 @@ func (c *CRM) Up() {
 	control.RegisterDeploymentServiceServer(c.server, c)
 	control.RegisterCrmInfoServiceServer(c.server, c)
 	control.RegisterTopologyServiceServer(c.server, c)
+	control.RegisterOutputServiceServer(c.server, c)
 	server := c.server
 	c.serving.Go(func() { _ = server.Serve(l) })
 }
@@ -273,4 +281,32 @@ func (c *CRM) GetTopology(context.Context, *control.TopologyRequest) (*control.T
 		Nodes: []*control.TopologyNode{{Id: "router::1", NodeType: "router", Status: "healthy"}}, Edges: []*control.TopologyEdge{{FromId: "router::1", ToId: "router::1"}},
 		Timestamp: &control.Timestamp{Seconds: 1},
 	}, nil
+}
+
+// Watch implements control.OutputServiceServer: it sends the lines of a function, of which each has a
+// second of its own, and waits for the end of the client if it follows them.
+func (c *CRM) Watch(req *control.OutputRequest, stream grpc.ServerStreamingServer[control.OutputLine]) error {
+	c.mu.Lock()
+	lines, known := c.Printed[req.FunctionKey]
+	silent := c.Silent
+	c.mu.Unlock()
+	if silent {
+		<-stream.Context().Done()
+		return stream.Context().Err()
+	}
+	if !known {
+		return status.Error(codes.NotFound, "no function "+req.FunctionKey)
+	}
+	if err := stream.SendHeader(metadata.MD{}); err != nil {
+		return err
+	}
+	for i, text := range lines {
+		if err := stream.Send(&control.OutputLine{Time: int64(i) * int64(time.Second), ClassKey: req.PackageName + ".cart", Pod: "pod-1", Text: text}); err != nil {
+			return err
+		}
+	}
+	if req.Follow {
+		<-stream.Context().Done()
+	}
+	return nil
 }
