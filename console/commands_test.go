@@ -33,7 +33,7 @@ func TestCommands(t *testing.T) {
 		{"#/classes/house.sensor/-t1", "-t1", "oaas events --from earliest -- house.sensor -t1"},
 		{"#/activity", "Calls and events", "oaas trigger replay post.box --all"},
 		{"#/functions", "Functions", "oaas func list"},
-		{"#/functions/house-f", "house-f", "oaas func logs house-f --follow"},
+		{"#/functions/house-f", "house-f", "oaas func describe house-f"},
 		{"#/packages", "Packages", "oaas func deploy FOLDER"},
 		{"#/packages/house", "house", "oaas package diff house 1 2"},
 		{"#/topology", "Topology", "oaas topology analyze -z tcp/127.0.0.1:"},

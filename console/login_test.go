@@ -82,6 +82,8 @@ func TestLogin(t *testing.T) {
 		p.Click("#user button", "Log out")
 		login(tokens["operator"])
 		p.Sees("the-operator")
+		p.Until(`document.querySelector("#menu a[aria-current]")?.textContent === "Calls and events"`)
+		p.Until(`[...document.querySelectorAll(".command code")].some((e) => e.textContent === "oaas events")`) // all that happens
 		p.Visit(object, "hall")
 		p.Click("button", "Call heat")
 		p.Until(`document.querySelector(".value")?.textContent === "25"`)

@@ -34,11 +34,17 @@ func TestTypes(t *testing.T) {
 // returns its address.
 func start(t testing.TB, nodes int) string {
 	t.Helper()
+	return startIn(t, t.TempDir(), nodes)
+}
+
+// startIn is start with a folder for all data.
+func startIn(t testing.TB, dir string, nodes int) string {
+	t.Helper()
 	ctx, cancel := context.WithCancel(context.Background())
 	ready, done := make(chan string, 1), make(chan error, 1)
 	go func() {
 		done <- dev.Run(ctx, dev.Config{
-			Listen: "127.0.0.1:0", Zenoh: "127.0.0.1:0", MQTT: "127.0.0.1:0", DataDir: t.TempDir(), Nodes: nodes, Version: "v1.0.0",
+			Listen: "127.0.0.1:0", Zenoh: "127.0.0.1:0", MQTT: "127.0.0.1:0", DataDir: dir, Nodes: nodes, Version: "v1.0.0",
 			ScaleToZeroGrace: time.Second, OnReady: func(s control.Status) { ready <- s.Address },
 		})
 	}()

@@ -57,10 +57,10 @@ func TestLeftOpen(t *testing.T) {
 			write(http.MethodPut, fmt.Sprintf("s%03d/entries/temperature", i), "1")
 		}
 		p.Visit("#/classes/house.room", "house.room")
-		p.Sees("more than 200 objects")
+		p.Until(`/ 3\d\d objects/.test(document.body.innerText)`)
 		const list = `document.querySelector(".long")`
-		p.Until("(" + list + ".scrollTop = 1e9, location.hash.includes('from='))")
-		p.Until("(" + list + ".scrollTop = 0, !location.hash.includes('from='))")
+		p.Until("(" + list + ".scrollTop = 1e9, location.hash.includes('row='))")
+		p.Until("(" + list + ".scrollTop = 0, !location.hash.includes('row='))")
 		browser.Get[any](p, `void (history.replaceState = () => { throw new DOMException("too often", "SecurityError"); })`)
 		p.Until("(" + list + ".scrollTop = 1e9, [..." + list + ".querySelectorAll('td a')].some((a) => a.textContent === 's299'))")
 		browser.Get[any](p, `delete history.replaceState`)
@@ -87,6 +87,38 @@ func TestLeftOpen(t *testing.T) {
 		release()
 		p.Until(`!document.querySelector("[aria-label=Objects]").innerText.includes("Loading…")`)
 	})
+	p.Step("a search that takes long", func() {
+		slow := newFront(p.T, address, nil, "")
+		ended := make(chan struct{}, 9)
+		slow.routes.HandleFunc("GET /api/class/house.room/_/objects", func(w http.ResponseWriter, r *http.Request) {
+			switch query := r.URL.Query(); {
+			case query.Get("where") != "temperature == 1":
+				slow.forward.ServeHTTP(w, r)
+			case query.Get("cursor") == "" && !query.Has("count"):
+				_, _ = fmt.Fprint(w, `{"objects": [{"object_id": "first", "version": 1, "entry_count": 0, "entries": []}], "next_cursor": "b"}`)
+			default:
+				<-r.Context().Done()
+				ended <- struct{}{}
+			}
+		})
+		p.Do(chromedp.Navigate(slow.URL + "/ui/#/classes/house.room?where=temperature+%3D%3D+1"))
+		const state = `document.querySelector(".state").innerText`
+		p.Until(state + `.includes("searching") && ` + state + `.includes("1 object so far")`)
+		p.Click("button", "Stop")
+		<-ended
+		p.Until(`!` + state + `.includes("searching") && ` + state + `.includes("1 object so far")`)
+		p.Click("button", "Count")
+		p.Until(state + `.includes("counting")`)
+		p.Click("button", "Stop")
+		<-ended
+		p.Click("button", "Search again")
+		p.Until(state + `.includes("searching")`)
+		p.Fill("Filter", "temperature == 31")
+		<-ended
+		p.Until(`!` + state + `.includes("searching") && !` + state + `.includes("so far")`)
+		p.Do(chromedp.Navigate(front.URL))
+		p.Sees("Running")
+	})
 	p.Step("an old answer after a newer one", func() {
 		p.Visit("#/classes/house.room/hall", "hall")
 		p.Sees("0 9 * * *")
@@ -98,7 +130,7 @@ func TestLeftOpen(t *testing.T) {
 		browser.Get[any](p, `new Promise((done) => setTimeout(done, 500))`)
 		release()
 		p.Sees("0 8 * * *")
-		browser.Get[any](p, `new Promise((done) => setTimeout(done, 500))`)
+		p.Loaded()
 		if !browser.Get[bool](p, `document.body.innerText.includes("0 8 * * *")`) {
 			p.T.Error("the page shows the older answer")
 		}
@@ -109,7 +141,7 @@ func TestLeftOpen(t *testing.T) {
 		p.Click("button", "7 days")
 		browser.Get[any](p, `new Promise((done) => setTimeout(done, 500))`)
 		release()
-		browser.Get[any](p, `new Promise((done) => setTimeout(done, 500))`)
+		p.Loaded()
 		p.Sees("oaas object history house.room hall temperature --since 5040s") // the number is younger than 7 days
 	})
 	p.Step("an answer for another method", func() {

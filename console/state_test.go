@@ -6,6 +6,8 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"net/url"
+	"os"
+	"path/filepath"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -164,6 +166,7 @@ func TestState(t *testing.T) {
 		p.Sees("Call heat of 2 objects?")
 		p.Sees("oaas invoke house.room heat --where 'temperature >= 40'")
 		p.Accessible()
+		p.Fill("Type heat to confirm", "heat")
 		p.Click("button", "Call them")
 		p.Until(`document.querySelector("[aria-label='Calls of all objects that match'] tbody")?.innerText.includes("2 of 2")`)
 		p.Sees("No object matches.")
@@ -382,6 +385,16 @@ func TestState(t *testing.T) {
 		p.Accessible()
 		p.Click("dialog button", "Deploy")
 		p.Sees("house.room is deployed")
+		file := filepath.Join(p.T.TempDir(), "shed.yaml")
+		if err := os.WriteFile(file, []byte("name: shed\nclasses: [{key: tool}]\n"), 0o644); err != nil {
+			p.T.Fatal(err)
+		}
+		p.Visit("#/packages", "Packages")
+		p.Choose(file)
+		p.Sees("Where does shed run?")
+		p.Click("label", "local-dev")
+		p.Click("dialog button", "Deploy")
+		p.Sees("shed is deployed")
 		p.Do(chromedp.Navigate(address))
 		p.Sees("Running")
 	})

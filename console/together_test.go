@@ -124,11 +124,12 @@ func TestTogether(t *testing.T) {
 			}
 			front.forward.ServeHTTP(w, r)
 		})
+		p.Visit("#/classes/house.room?where=true", "house.room")
 		p.Click("button", "Count")
 		<-asked
 		p.Visit("#/classes", "Classes")
 		release()
-		browser.Get[any](p, `new Promise((done) => setTimeout(done, 200))`)
+		p.Loaded()
 		if got := browser.Get[string](p, `document.querySelector("#said").textContent`); got != "" {
 			p.T.Errorf("the next page says %q", got)
 		}
@@ -166,7 +167,7 @@ func TestTogether(t *testing.T) {
 			front := newFront(p.T, address, nil, "")
 			p.Do(chromedp.Navigate(front.URL + "/ui/" + c.page))
 			p.Until(`!document.querySelector("main[aria-busy]") && document.querySelector("h1")?.textContent === "` + c.title + `"`)
-			browser.Get[any](p, `new Promise((done) => setTimeout(done, 500))`) // it has read what it shows
+			p.Loaded()
 			release := front.late(c.route)
 			defer release()
 			c.do()
@@ -177,7 +178,7 @@ func TestTogether(t *testing.T) {
 			}
 			p.Visit("#/topology", "Topology")
 			release()
-			browser.Get[any](p, `new Promise((done) => setTimeout(done, 300))`)
+			p.Loaded()
 			if got := browser.Get[string](p, `document.querySelector("h1").textContent + (document.querySelector("dialog")?.innerText ?? "")`); got != "Topology" {
 				p.T.Errorf("%s: the user sees %q", c.route, got)
 			}

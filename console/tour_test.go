@@ -188,6 +188,11 @@ func TestConsole(t *testing.T) {
 		p.Click("button", "Go to the first object")
 		p.Sees("more than 200 objects")
 	})
+	p.Step("a function in the picture", func() {
+		p.Visit("#/topology", "Topology")
+		p.Click(".graph a", "hello-main")
+		p.Until(`document.querySelector("h1")?.textContent === "hello-main"`)
+	})
 	p.Step("what a call has caused", func() {
 		p.Visit("#/classes/hello.counter/traced", "traced")
 		p.Click("button", "Call add")
@@ -286,6 +291,7 @@ func TestConsole(t *testing.T) {
 classes:
   - key: box
     triggers: [{name: away, on: entry.created, target: {class: safe.door, method: open}}]
+deployments: [{key: post, class_key: box, odgm: {partition_count: 4}}]
 `), 0o644); err != nil {
 			p.T.Fatal(err)
 		}
@@ -302,9 +308,11 @@ classes:
 		p.Sees(`oaas invoke safe.door ID ring --data '{"who":"Ann","floor":3}'`)
 		p.Visit("#/packages", "Packages")
 		p.Choose(file)
+		p.Sees("1 class will be deployed: box.")
+		p.Accessible()
+		p.Click("dialog button", "Deploy")
 		p.Until(`document.querySelector("h1").textContent === "post"`)
-		p.Click("button", "Deploy")
-		p.Sees("post.box is deployed")
+		p.Until(`document.querySelector("[aria-label=Classes] tbody").innerText.split(/\s+/).slice(0, 4).join(" ") === "post.box running local-dev 4"`)
 		send(p.T, http.MethodPut, address+"/api/class/post.box/_/objects/b1/entries/note", strings.NewReader("hello"))
 		p.Visit("#/", "Start")
 		p.Sees("1 event of post.box could not be delivered")
@@ -328,6 +336,18 @@ classes:
 		send(p.T, http.MethodDelete, address+"/api/v1/projects/safe", nil)
 		p.Sees(`class "safe.door" is not deployed`)
 	})
+	p.Step("a file that cannot be deployed", func() {
+		file := filepath.Join(p.T.TempDir(), "far.yaml")
+		if err := os.WriteFile(file, []byte("name: far\nclasses: [{key: moon}]\ndeployments: [{key: hello-counter, class_key: moon}]\n"), 0o644); err != nil {
+			p.T.Fatal(err)
+		}
+		p.Visit("#/packages", "Packages")
+		p.Choose(file)
+		p.Click("dialog button", "Deploy")
+		p.Sees("far is stored, but not deployed:")
+		p.Sees("the deployment hello-counter belongs to package hello")
+		send(p.T, http.MethodDelete, address+"/api/v1/packages/far", nil)
+	})
 	p.Step("versions of a package", func() {
 		send(p.T, http.MethodPost, address+"/api/v1/packages", strings.NewReader(`{"name": "notes", "version": "1.0", "classes": [{"key": "page"}], "functions": []}`))
 		send(p.T, http.MethodPost, address+"/api/v1/deployments", strings.NewReader(`{"key": "page", "package_name": "notes", "class_key": "page"}`))
@@ -337,6 +357,7 @@ classes:
 			dropped.items.add(new File(["name: notes\nversion: \"2.0\"\nclasses: [{key: page}]\n"], "notes.yaml"));
 			return document.querySelector(".drop").dispatchEvent(new DragEvent("drop", { dataTransfer: dropped, cancelable: true }));
 		})()`)
+		p.Click("dialog button", "Not now")
 		p.Until(`document.querySelector("h1").textContent === "notes"`)
 		p.Until(`document.querySelector("[aria-label=Differences] tbody").innerText.split(/\s+/).join(" ") === 'replace version "1.0" "2.0"'`)
 		p.Sees("oaas package diff notes 1 2")
@@ -367,11 +388,11 @@ classes:
 
 		back = newFront(p.T, address, pm.Operations, "Bearer secret")
 		p.Do(chromedp.Navigate(back.URL + "/ui/"))
-		p.Until(menu + ` === "Start,Classes,Calls and events,Packages,Topology"`)
+		p.Until(menu + ` === "Start,Classes,Calls and events,Functions,Packages,Topology"`)
 		p.Visit("#/activity", "Calls and events")
-		p.Sees("oaas events hello.audit --from earliest")
+		p.Sees("hello.audit/traced") // through the proxy to the gateway
 		p.Visit("#/classes/hello.counter/a1", "a1")
-		p.Sees("method add") // through the proxy to the gateway
+		p.Sees("method add")
 		back.cut(true)
 		p.Sees("The platform does not answer.")
 		put("a1/entries/count", "12345")

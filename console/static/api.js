@@ -75,7 +75,7 @@ export function keepFilter(page, filter) {
  * Returns the address of a path of the server, or of the gateway behind it.
  * @param {string} path
  */
-export const address = (path) => root + (forwarded && /^\/(api\/(class|can-i)|metrics)/.test(path) ? proxy + path : path).slice(1);
+export const address = (path) => root + (forwarded && /^\/(api\/(class|can-i|v1\/activity))/.test(path) ? proxy + path : path).slice(1);
 
 /** Why a request failed. */
 export class Failure extends Error {
@@ -144,6 +144,20 @@ function roleFor(route) {
 export async function allowed(what, on, method = "") {
 	if (!user.protected || !routes.has("GET /api/can-i")) return true;
 	return (await get(`/api/can-i?${new URLSearchParams({ do: what, on, method })}`)).allowed;
+}
+
+/**
+ * Reports whether the user may follow all that happens on the platform. A gateway alone does not say which roles
+ * the user has, so it is asked.
+ * @param {AbortSignal} signal
+ */
+export async function followsAll(signal) {
+	if (!has("GET /api/v1/activity")) return false;
+	if (!user.protected || routes.has(me)) return true;
+	return send("HEAD", "/api/v1/activity", { signal }).then(() => true, (error) => {
+		if (error instanceof Failure && error.status === 403) return false;
+		throw error;
+	});
 }
 
 /** The cookie with the token of the user, for links too. It has the name that the platform knows. */

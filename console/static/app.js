@@ -18,7 +18,7 @@ const menu = [
 	{ path: "", name: "Start", needs: "" },
 	{ path: "classes", name: "Classes", needs: "GET /api/class" },
 	{ path: "activity", name: "Calls and events", needs: "GET /api/class" },
-	{ path: "functions", name: "Functions", needs: "GET /api/v1/local/functions" },
+	{ path: "functions", name: "Functions", needs: "GET /api/v1/class-runtimes" },
 	{ path: "packages", name: "Packages", needs: "GET /api/v1/packages" },
 	{ path: "topology", name: "Topology", needs: "GET /api/v1/topology" },
 ];
@@ -63,15 +63,13 @@ async function visit() {
 	leaving = new AbortController();
 	const { signal } = leaving;
 	const { path: [page, ...names], query } = placeOf();
-	document.querySelectorAll("#menu a").forEach((a) => {
-		if (a.getAttribute("href") === `#/${page}`) a.setAttribute("aria-current", "page");
-		else a.removeAttribute("aria-current");
-	});
+	markPage();
 	main.setAttribute("aria-busy", "true");
 	main.inert = true; // the buttons of the page that the user has left
 	const slow = setTimeout(() => put(main, h("p", { class: "calm" }, "Loading…")), 300);
 	signal.addEventListener("abort", () => clearTimeout(slow));
 	let content;
+	const reader = user;
 	broken = false;
 	try {
 		const module = await (modules[page + names.length] ?? missing)();
@@ -87,6 +85,7 @@ async function visit() {
 	}
 	clearTimeout(slow);
 	if (signal.aborted) return;
+	if (user !== reader) return void visit(); // who has logged in meanwhile may see more
 	put(main, content);
 	main.inert = false;
 	main.removeAttribute("aria-busy");
@@ -96,6 +95,15 @@ async function visit() {
 		scrollTo(0, 0);
 		title?.focus(); // screen readers say where one is
 	}
+}
+
+/** Marks the page in the menu. */
+function markPage() {
+	const { path: [page] } = placeOf();
+	document.querySelectorAll("#menu a").forEach((a) => {
+		if (a.getAttribute("href") === `#/${page}`) a.setAttribute("aria-current", "page");
+		else a.removeAttribute("aria-current");
+	});
 }
 
 /** @returns {Promise<Page>} */
@@ -140,6 +148,7 @@ async function enter() {
 function showUser() {
 	put(/** @type {HTMLElement} */ (document.getElementById("menu")),
 		menu.filter((m) => !m.needs || has(m.needs)).map((m) => h("a", { href: `#/${m.path}` }, m.name)));
+	markPage();
 	const name = user.device ?? user.subject, roles = user.roles.map((r) => r.role + (r.package ? ` of ${r.package}` : "")).join(", ");
 	const leave = () => { keepToken(""); location.reload(); };
 	put(/** @type {HTMLElement} */ (document.getElementById("user")), tokenOf() ? [name && h("p", null, h("strong", null, plain(name))), roles && h("p", null, roles), button("Log out", leave, { class: "quiet" })]

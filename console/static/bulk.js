@@ -4,6 +4,7 @@ import { at, every, get, inTurn } from "./api.js";
 import { cancelButton } from "./call.js";
 import { badge, button, command, h, put, renew, section, table } from "./dom.js";
 import { reason } from "./logs.js";
+import { unlessQuiet } from "./quiet.js";
 import { count, oaas, when } from "./text.js";
 
 /**
@@ -25,13 +26,14 @@ export function bulkCalls(classes, ms, signal, own) {
 	let chosen = ""; // the call whose failures are shown
 	/** How many calls have not ended, by the id of the whole. @type {Map<string, number>} */
 	const left = new Map();
+	const ask = unlessQuiet(async (cls) => {
+		/** @type {{calls: Bulk[]}} */
+		const { calls } = await get(at`/api/class/${cls}/bulk-calls`, signal);
+		return calls.map((call) => ({ cls, call }));
+	}, (calls) => calls.length === 0);
 	/** @type {() => Promise<void>} */
 	const look = inTurn(async () => {
-		const found = await Promise.all((await classes()).map(async (cls) => {
-			/** @type {{calls: Bulk[]}} */
-			const { calls } = await get(at`/api/class/${cls}/bulk-calls`, signal).catch(() => ({ calls: [] })); // such as without the right to read the class
-			return calls.map((call) => ({ cls, call }));
-		}));
+		const found = await Promise.all((await classes()).map((cls) => ask(cls).catch(() => []))); // such as without the right to read the class
 		const all = found.flat().sort((a, b) => Date.parse(b.call.created) - Date.parse(a.call.created)).slice(0, 50);
 		element.hidden = all.length === 0;
 		renew(same, all.length > 0 && command(oaas("result", [own ?? all[0].cls])));

@@ -3,6 +3,7 @@
 import { Failure, at, environment, every, get, has, inTurn, post, send } from "./api.js";
 import { badge, button, command, confirmed, field, h, problem, put, renew, say, section, table, whole } from "./dom.js";
 import { objectLink, reason } from "./logs.js";
+import { unlessQuiet } from "./quiet.js";
 import { full } from "./rows.js";
 import { bytesOf, count, jsonOf, oaas, pretty, quoted, size, textOf, took, when } from "./text.js";
 
@@ -119,7 +120,7 @@ function methodForm(cls, m, parameters, answer, o) {
 		if (data === null) return;
 		const { groups } = await get(at`/api/class/${cls}/_/objects?count=true&where=${where}`, o.signal);
 		if (!await confirmed({
-			title: `Call ${m.name} of ${count(groups[0]?.count ?? 0, "object")}?`, verb: "Call them",
+			title: `Call ${m.name} of ${count(groups[0]?.count ?? 0, "object")}?`, verb: "Call them", word: m.readonly ? undefined : m.name, // what they change cannot be undone
 			text: where === "true" ? "These are all objects of the class. A filter of the table selects some." : `These are the objects that match ${where}`,
 			also: command(oaas("invoke", [cls, m.name], `--where ${quoted(where)}`, data && `--data ${quoted(data)}`)),
 		})) return;
@@ -253,12 +254,13 @@ function keep(storage, key, text) {
  */
 export function background(classes, ms, signal, object) {
 	const element = h("div");
+	const ask = unlessQuiet((cls) => pendingOf(cls, object), (found) => found.queue.length === 0);
 	/** @type {() => Promise<void>} */
 	const look = inTurn(async () => {
 		const names = await classes();
 		/** @type {{queue: Pending[], more: boolean}} */
 		const none = { queue: [], more: false }; // such as without the right to see the class
-		const lists = await Promise.all(names.map((cls) => pendingOf(cls, object).catch((error) => { if (object !== undefined) throw error; return none; })));
+		const lists = await Promise.all(names.map((cls) => ask(cls).catch((error) => { if (object !== undefined) throw error; return none; })));
 		const begins = (/** @type {Pending} */ c) => Date.parse(c.due ?? c.created);
 		const queue = lists.flatMap((l) => l.queue).sort((a, b) => begins(a) - begins(b)), waiting = queue.slice(0, most);
 		const mine = new Map(started().filter((c) => (c.environment ?? "") === environment).map((c) => [c.id, c])), waits = new Set(queue.map((c) => c.id));

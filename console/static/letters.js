@@ -3,6 +3,7 @@
 import { Failure, at, get, has, may, post } from "./api.js";
 import { button, command, confirmed, h, renew, say, whole } from "./dom.js";
 import { firstLine, objectLink, reason } from "./logs.js";
+import { unlessQuiet } from "./quiet.js";
 import { full, longTable, pages } from "./rows.js";
 import { count, oaas, when } from "./text.js";
 
@@ -23,16 +24,22 @@ export async function deadLetters(signal) {
 	/** @type {{classes: {name: string, partitions: number}[]}} */
 	const { classes } = await get("/api/class", signal);
 	const lists = await Promise.all(classes.filter((c) => may("developer", c.name.split(".")[0])).map(async ({ name: cls, partitions }) => {
-		try {
-			const { dead_letters: [first], total = 1 } = await get(at`/api/class/${cls}/_/dead-letters?limit=1`, signal);
-			return first && { cls, partitions, total, why: reason(first.reason) };
-		} catch (error) {
-			if (error instanceof Failure && error.code === "NO_CLASS") return null; // deleted meanwhile
-			throw error;
-		}
+		const { dead_letters: [first], total = 1 } = await firstOf(cls);
+		return first && { cls, partitions, total, why: reason(first.reason) };
 	}));
 	return lists.filter(Boolean);
 }
+
+const firstOf = unlessQuiet(async (cls) => {
+	/** @type {{dead_letters: Letter[], total?: number}} */
+	const none = { dead_letters: [] };
+	try {
+		return /** @type {typeof none} */ (await get(at`/api/class/${cls}/_/dead-letters?limit=1`));
+	} catch (error) {
+		if (error instanceof Failure && error.code === "NO_CLASS") return none; // deleted meanwhile
+		throw error;
+	}
+}, (found) => found.dead_letters.length === 0);
 
 /**
  * The dead letters of a class, with buttons for all of them. `show` tells how many there are now.
@@ -54,7 +61,7 @@ export function lettersOf({ cls, partitions }, again, signal) {
 		if (signal.aborted) return;
 		renew(notice, error ? h("p", { class: "warning" }, /** @type {Error} */ (error).message) : null);
 		list.draw();
-	}, "0 0");
+	}, { begin: "0 0" });
 	/** @type {import("./rows.js").Column<Letter>[]} */
 	const columns = [
 		{ name: "Of", width: 110, small: 96, cell: (l) => h("a", { href: at`#/classes/${cls}/${l.object}` }, l.object) },

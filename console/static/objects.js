@@ -10,7 +10,7 @@ import { bytesOf, count, kindOf, oaas, quoted, size, textOf, when } from "./text
 /**
  * @typedef {{key: string, data: string, type: number, version: number, size: number, expires?: string}} Entry
  * @typedef {{object_id: string, version: number, entry_count: number, entries: Entry[]}} Row
- * @typedef {import("./rows.js").Source<Row> & {refresh: () => void, more: () => boolean, cursor: (row: number) => string}} Source
+ * @typedef {import("./rows.js").Source<Row> & {refresh: () => void, renew: () => void, more: () => boolean, measured: () => boolean, place: (row: number) => {from: string, row: number}, stop: () => void}} Source
  */
 
 const pageSize = 200; // rows that are loaded together
@@ -37,24 +37,27 @@ export function objects(about, query, signal) {
 	let keys = [];
 	/** Entries that are numbers, as the first objects show. @type {Set<string>} */
 	const numeric = new Set();
+	/** How many objects were seen with an entry. @type {Map<string, number>} */
+	const have = new Map();
 	/** Rows by id, so that one that has not changed is not drawn again. @type {Map<string, Row>} */
 	const known = new Map();
 	/** What `wanted` loads; `from` is the cursor of its first page. */
 	let asked = { where: search.value.trim(), sort, from: query.get("from") ?? "" };
-	let place = asked.from; // cursor of the page that is visible
-	let row = Number(query.get("row")) || 0, arrived = false; // the first row of that page that can be seen, once the table is there
+	let place = { from: asked.from, row: Number(query.get("row")) || 0 }, arrived = false; // the first row that can be seen, once the table is there
+	const progress = h("span", { "aria-live": "polite" });
 	/** What the table shows, and what it will show when the first rows are there. */
 	let source = load(), wanted = source;
-	const list = longTable(`Objects of ${cls}`, columns(), { count: () => source.count(), item: (i) => source.item(i), seen, key: (o) => o.object_id });
+	const list = longTable(`Objects of ${cls}`, columns(), { count: () => source.count(), more: () => source.more(), item: (i) => source.item(i), seen, key: (o) => o.object_id });
 	address();
 	const moved = soon(300, signal, address); // browsers refuse hundreds of changes of the address within seconds
 
 	/** @param {number} first @param {number} end */
 	function seen(first, end) {
+		if (!arrived) return; // the list still shows its beginning
 		source.seen?.(first, end);
-		const top = list.top();
-		if (source !== wanted || !arrived || source.cursor(top) === place && top % pageSize === row) return;
-		[place, row] = [source.cursor(top), top % pageSize];
+		const top = source.place(list.top());
+		if (source !== wanted || top.from === place.from && top.row === place.row) return;
+		place = top;
 		moved();
 	}
 
@@ -64,10 +67,12 @@ export function objects(about, query, signal) {
 		const late = (/** @type {string} */ key) => (key === order ? 1 : named.includes(key) ? 2 : key === "version" ? 4 : 3);
 		/** @param {string} name @param {string} key @returns {Pick<import("./rows.js").Column<Row>, "name" | "sorted" | "sort">} */
 		const head = (name, key) => {
-			const now = sort || "id";
+			const usual = about.partitions > 1 ? "" : "id"; // the partitions are listed one after the other
+			const now = sort || usual;
 			return {
 				name, sorted: now === key ? "ascending" : now === `-${key}` ? "descending" : "none", sort: () => {
-					sort = now === key ? `-${key}` : now === `-${key}` || key === "id" ? "" : key;
+					const next = now === key ? `-${key}` : now === `-${key}` ? "" : key;
+					sort = next === usual ? "" : next;
 					begin();
 				},
 			};
@@ -82,29 +87,68 @@ export function objects(about, query, signal) {
 
 	/** @returns {Source} */
 	function load() {
-		const { where, sort } = asked;
-		const loaded = pages(pageSize, full(pageSize, async (cursor, limit) => {
+		const { where, sort, from } = asked, all = at`/api/class/${cls}/_/objects?`;
+		let own = new AbortController(); // ends what the user does not wait for any longer
+		const now = () => AbortSignal.any([signal, own.signal]);
+		let probed = false;
+		const rowsFrom = full(pageSize, async (cursor, limit) => {
 			const params = new URLSearchParams({ values: "120", limit: String(limit), ...where && { where }, ...sort && { sort }, ...cursor && { cursor } });
 			/** @type {{objects: Row[], next_cursor?: string}} */
-			const got = await get(at`/api/class/${cls}/_/objects?` + params, signal);
+			const got = await get(all + params, now());
 			if (known.size > 20000) known.clear();
 			return {
 				next: got.next_cursor, rows: got.objects.map((row) => {
 					const old = known.get(row.object_id);
 					if (old?.version === row.version) return old;
 					known.set(row.object_id, row);
+					for (const e of row.entries) {
+						const n = have.get(e.key) ?? 0;
+						if (n === 0 && keys.length >= columnsMax) continue; // each object can have keys of its own
+						if (!old || n === 0) have.set(e.key, n + 1);
+						if (n < 50 && !numeric.has(e.key) && e.size < 30 && kindOf(textOf(bytesOf(e.data)) ?? "") === "number") numeric.add(e.key);
+					}
 					return row;
 				}),
 			};
-		}), (error) => { if (loaded === wanted && !signal.aborted) changed(error); }, asked.from);
-		return loaded;
+		});
+		const loaded = pages(pageSize, (cursor, some) => (some ? patiently(rowsFrom(cursor, some)) : rowsFrom(cursor)),
+			(error) => { if (mine === wanted && !signal.aborted) changed(error); }, {
+				begin: from, ...!where && !sort && !from && {
+					first: arrived ? 0 : place.row,
+					total: async () => {
+						// A platform that cannot skip objects, or must look whether the user may see each of them, refuses that or has one.
+						// It would also take long to count them.
+						probed ||= (await get(`${all}limit=1&skip=${2 ** 52}`, signal)).objects.length === 0;
+						return probed ? (await get(`${all}count=true`, signal)).groups[0].count : undefined;
+					},
+					row: async (cursor) => (await get(`${all}limit=1&row=true&cursor=${cursor}`, now())).row,
+					moved: (rows) => { if (mine === source) list.drawAfter(rows); },
+					at: async (row) => (await get(`${all}limit=1&skip=${row - 1}`, now())).next_cursor,
+				},
+			});
+		const mine = { ...loaded, stop: () => { own.abort(); own = new AbortController(); } };
+		return mine;
+	}
+
+	/** Says that a search goes on if it takes long, and offers to end it. @template T @param {Promise<T>} search */
+	async function patiently(search) {
+		const told = setTimeout(() => {
+			list.element.classList.toggle("old", source !== wanted); // the rows are those of the last condition
+			put(progress, badge("searching", "busy"), " ", button("Stop", () => wanted.stop(), { class: "quiet" }), " ");
+		}, 300);
+		try {
+			return await search;
+		} finally {
+			clearTimeout(told);
+			put(progress);
+		}
 	}
 
 	/** Writes what is asked for into the address and the command. */
 	function address() {
 		if (signal.aborted) return; // it is that of another page
 		const { where, sort } = asked;
-		const params = new URLSearchParams({ ...where && { where }, ...sort && { sort }, ...place && { from: place }, ...row && { row: String(row) } });
+		const params = new URLSearchParams({ ...where && { where }, ...sort && { sort }, ...place.from && { from: place.from }, ...place.row && { row: String(place.row) } });
 		keepFilter(at`#/classes/${cls}`, params);
 		put(same, command(oaas("object list", [cls], where && `--where ${quoted(where)}`, sort && `--sort ${quoted(sort)}`)));
 	}
@@ -125,43 +169,56 @@ export function objects(about, query, signal) {
 	/** @param {string} where */
 	function restart(where) {
 		asked = { where, sort, from: "" };
-		place = counted = "";
-		row = 0;
+		place = { from: "", row: 0 };
+		counted = "";
+		counter?.abort();
+		stopped = false;
 		address();
+		wanted.stop();
 		wanted = load();
 		list.setColumns(columns());
 		list.element.scrollTop = 0;
 		sums.refresh(true);
 	}
 
-	let refused = false, counted = ""; // how many objects there are, if the user has asked for that
+	let retry = 0; // until the platform can answer
+	let refused = false, stopped = false, counted = ""; // how many objects there are, if the user has asked for that
+	/** Ends the count that runs. @type {AbortController | null} */
+	let counter = null;
+	/** Counts the objects that match. */
+	async function countAll() {
+		const { where } = asked, own = counter = new AbortController();
+		changed();
+		try {
+			const { groups } = await get(at`/api/class/${cls}/_/objects?count=true&where=${where}`, AbortSignal.any([signal, own.signal]));
+			if (counter === own) counted = `${count(groups[0]?.count ?? 0, "object")}${where && " matched"} at ${when(new Date())}`;
+		} finally {
+			if (counter === own) counter = null;
+			if (where === asked.where) changed();
+		}
+	}
 	/** @param {unknown} [error] */
 	function changed(error) {
+		if (/** @type {Error} */ (error)?.name === "AbortError") [stopped, error] = [true, undefined];
+		if (!error && !arrived && place.row < wanted.count() && !wanted.item(place.row)) return; // the first rows to be shown come later
 		const { where, sort, from } = asked, first = from && button("Go to the first object", () => restart(where));
 		refused = error instanceof Failure && error.status === 400;
 		search.setAttribute("aria-invalid", String(refused));
-		live.hidden = refused; // no change comes into the rows
+		live.hidden = refused || stopped; // no change comes into the rows
 		list.element.classList.toggle("old", Boolean(error)); // the rows are those of the last condition
 		const word = /^[\w.:-]+$/.test(where) && button(`Find ids that begin with ${where}`, () => { search.value = beginsWith(where); begin(); });
 		if (error) {
 			list.element.hidden = source.count() === 0;
 			put(total);
-			if (error instanceof Failure && error.status === 503) setTimeout(refresh, 3000); // such as an index that is being built
+			clearTimeout(retry);
+			const passes = !(error instanceof Failure) || error.status === 0 || error.status >= 500; // such as a lost connection, or an index that is being built
+			if (passes) retry = setTimeout(refresh, 3000);
 			const unknown = refused && / have no entry /.test(/** @type {Failure} */ (error).message);
 			return put(notice, refused ? refusal(where, /** @type {Failure} */ (error)) : problem(error),
 				unknown && keys.length > 0 && h("p", { class: "calm" }, `The objects have the entries ${keys.join(", ")}.`),
 				refused && (first || word));
 		}
 		source = wanted;
-		/** How many objects have an entry. @type {Map<string, number>} */
-		const have = new Map();
-		for (const row of known.values()) {
-			for (const e of row.entries) {
-				const n = (have.get(e.key) ?? 0) + 1;
-				have.set(e.key, n);
-				if (n < 50 && !numeric.has(e.key) && e.size < 30 && kindOf(textOf(bytesOf(e.data)) ?? "") === "number") numeric.add(e.key);
-			}
-		}
 		const fresh = [...have.keys()].filter((key) => !keys.includes(key));
 		if (fresh.length > 0 && keys.length < columnsMax) {
 			// those with an index first, as the package file names them
@@ -173,28 +230,33 @@ export function objects(about, query, signal) {
 		sums.offer(keys.filter((key) => numeric.has(key)), keys);
 		const entries = keys.length > 0 ? keys : about.entries?.map((e) => e.key) ?? [];
 		const n = source.count(), key = sort.replace(/^-/, "");
-		put(notice, n === 0 && (where || sort ? [h("p", { class: "calm" }, where ? `No object matches.${entries.length > 0 ? ` The objects have the entries ${entries.join(", ")}.` : ""}` : `No object has ${key}.`), word]
+		put(notice, n === 0 && (where || sort ? [h("p", { class: "calm" }, stopped ? "Nothing was found before the search was stopped." : where ? `No object matches.${entries.length > 0 ? ` The objects have the entries ${entries.join(", ")}.` : ""}` : `No object has ${key}.`), word]
 			: empty("There are no objects yet. An object exists from its first change on:", oaas("object set", [cls, "a1", "note=hello"]))));
 		list.element.hidden = n === 0;
-		const counting = source.more() && button("Count", async () => {
-			const { groups } = await get(at`/api/class/${cls}/_/objects?count=true&where=${where}`, signal);
-			if (where !== asked.where) return; // the user wants to see others
-			counted = `${count(groups[0]?.count ?? 0, "object")}${where && " matched"} at ${when(new Date())}`;
-			changed();
-		}, { class: "quiet" });
-		put(total, source.more() ? counted || `more than ${count(n - 1, "object")}` : count(n, "object"), sort && !/^-?(id|version)$/.test(sort) && ` with ${key}`,
-			first && " from here ", counting, first);
-		if (arrived) return list.draw();
+		const counting = source.more() && (counter ? [" ", badge("counting", "busy"), " ", button("Stop", () => counter?.abort(), { class: "quiet" })] : button("Count", countAll, { class: "quiet" }));
+		const rows = source.more() ? Math.max(0, n - 1) : n, partly = source.more() && rows % pageSize > 0;
+		const known = source.measured() && (rows > 0 || !source.more() || counted);
+		put(total, known && (source.more() && counted ? [counted] : [`${source.more() && !partly ? "more than " : ""}${count(rows, "object")}${partly ? " so far" : ""}`, sort && !/^-?(id|version)$/.test(sort) && ` with ${key}`,
+			first && " from here "]), source.measured() && counting, first, stopped && button("Search again", searchAgain, { class: "quiet" }));
+		if (arrived || place.row >= n && !source.measured()) return list.draw();
 		arrived = true;
-		list.go(row);
+		list.go(place.row);
 	}
 
-	const refresh = () => { if (!signal.aborted && !refused) wanted.refresh(); };
+	function searchAgain() {
+		stopped = false;
+		put(notice);
+		put(total);
+		wanted.refresh();
+	}
+
+	const refresh = () => { if (!signal.aborted && !refused && !stopped) wanted.refresh(); };
+	const renew = () => { if (!signal.aborted && !refused && !stopped) wanted.renew(); };
 
 	// Changes load the visible rows again, at most twice a second, however many there are.
 	let lost = true; // what has changed before the stream begins is not in it
 	void follow(at`/api/class/${cls}/events`, {
-		signal, items: soon(500, signal, () => { refresh(); sums.refresh(); }),
+		signal, items: soon(500, signal, () => { renew(); sums.refresh(); }),
 		state: (up, why) => {
 			put(live, up ? badge("live", "good") : badge("not live", "bad"));
 			if (why?.code === "NO_CLASS") put(notice, problem(why)); // the class was deleted
@@ -207,7 +269,7 @@ export function objects(about, query, signal) {
 	});
 	const bar = h("div", { class: "bar" }, field("Filter", search),
 		h("form", { class: "go", submit: (/** @type {Event} */ e) => { e.preventDefault(); location.hash = at`#/classes/${cls}/${open.value.trim()}`; } },
-			open, h("button", null, "Open")), h("p", { class: "state" }, live, " ", total));
+			open, h("button", null, "Open")), h("p", { class: "state" }, live, " ", progress, total));
 	return { element: h("div", null, bar, notice, list.element, sums.element), command: same, refresh, where: () => search.value.trim() };
 }
 

@@ -5,8 +5,12 @@ import { h, put } from "./dom.js";
 
 /** Windows in which rows are higher, for thumbs, and columns narrower: as in style.css. */
 export const small = matchMedia("(max-width: 860px)");
-const rowHeight = () => (small.matches ? 40 : 32); // in pixels, as in style.css
+const heightIn = (/** @type {boolean} */ small) => (small ? 40 : 32); // of a row in pixels, as in style.css
+const rowHeight = () => heightIn(small.matches);
 const spare = 8; // rows above and below those that can be seen
+/** Pixels of a list. Browsers have no higher elements than 17 million, and than 33 million pixels of the screen. */
+const tallest = () => 30_000_000 / Math.max(2, devicePixelRatio);
+const edge = 100_000; // in pixels
 
 /**
  * @template T
@@ -20,6 +24,7 @@ const spare = 8; // rows above and below those that can be seen
  * @template T
  * @typedef {object} Source
  * @property {() => number} count
+ * @property {() => boolean} [more] reports whether there may be further rows, whose number is unknown
  * @property {(i: number) => T | undefined} item is undefined for a row that is still to be loaded
  * @property {(from: number, to: number) => void} [seen] is called with the rows that can be seen
  * @property {(item: T) => string} [key] tells items apart, so that the focus goes with them when others come and go
@@ -40,17 +45,42 @@ export function longTable(label, columns, source, o = {}) {
 	const gap = () => h("tbody", { "aria-hidden": "true" }, h("tr", null, h("td")));
 	/** @param {HTMLElement} gap @param {number} pixels */
 	const heightOf = (gap, pixels) => { gap.getElementsByTagName("td")[0].style.height = `${pixels}px`; };
-	const above = gap(), below = gap(), body = h("tbody"), widths = h("colgroup"), titles = h("tr");
+	const above = gap(), below = gap(), body = h("tbody"), widths = h("colgroup"), titles = h("tr", { "aria-rowindex": "1" });
 	const table = h("table", null, widths, h("thead", null, titles), above, body, below);
 	/** The columns as they were given, and whether they are shown for a small window. */
 	let given = columns, forSmall = false;
 	const element = h("div", { class: "long scroll", role: "group", "aria-label": label, tabindex: 0, scroll, keydown: move, focusin: stops }, table);
-	let asked = false, atEnd = true, come = 0; // rows that have come before all others since the last frame
+	let asked = false, atEnd = true, come = 0; // rows that have come before the others since the last frame, less those that have gone
 	let wish = 0; // the row to scroll to
+	/**
+	 * A list that is higher than an element can be is `surplus` pixels higher than the scroll bar says. Its rows are `shift`
+	 * pixels further down: the more, the further the bar is. Small steps leave that as it is, so rows do not jump.
+	 */
+	let shift = 0, bar = 0, far = false, rest = 0;
+	const surplus = () => Math.max(0, source.count() * rowHeight() - tallest());
+	/** Pixels of the bar in which the surplus is distributed. Near both ends there is none. */
+	const middle = () => tallest() - element.clientHeight - 2 * edge;
 
 	function scroll() {
-		atEnd = element.scrollTop + element.clientHeight >= element.scrollHeight - rowHeight();
+		const top = element.scrollTop, more = surplus();
+		far ||= Math.abs(top - bar) > 5 * element.clientHeight; // somebody pulls the bar, or goes to an end
+		if (far || more === 0) shift = Math.round(more * Math.max(0, Math.min(1, (top - edge) / middle())));
+		bar = top;
+		clearTimeout(rest);
+		if (more > 0) rest = setTimeout(() => { far = false; to(place()); }, 200);
+		atEnd = top + element.clientHeight >= element.scrollHeight - rowHeight();
 		draw();
+	}
+
+	/** Returns where the window is in the list, in pixels. */
+	const place = () => element.scrollTop + shift;
+
+	/** Scrolls to a place. @param {number} pixels */
+	function to(pixels) {
+		const more = surplus();
+		shift = Math.round(Math.max(0, Math.min(more, (pixels - edge) * more / (middle() + more))));
+		element.scrollTop = pixels - shift;
+		bar = element.scrollTop;
 	}
 
 	/** Returns how many rows the window of the table has. */
@@ -61,7 +91,7 @@ export function longTable(label, columns, source, o = {}) {
 	 * never out of the table. The arrow keys lead from row to row.
 	 */
 	function stops() {
-		const long = source.count() >= fit(), within = document.activeElement?.closest("tr"), top = Math.ceil(element.scrollTop / rowHeight());
+		const long = source.count() >= fit(), within = document.activeElement?.closest("tr"), top = Math.ceil(place() / rowHeight());
 		const chosen = within?.parentElement === body ? within : shown.get(top)?.row;
 		if (long) element.setAttribute("aria-description", "The arrow keys lead from row to row.");
 		else element.removeAttribute("aria-description");
@@ -75,12 +105,12 @@ export function longTable(label, columns, source, o = {}) {
 	/** Moves the focus to another row, in the same column if that has something to press. @param {KeyboardEvent} e */
 	function move(e) {
 		const from = /** @type {HTMLElement} */ (e.target), cell = from.closest("td"), page = fit() - 2;
-		const step = { ArrowDown: 1, ArrowUp: -1, PageDown: page, PageUp: -page }[e.key];
+		const step = { ArrowDown: 1, ArrowUp: -1, PageDown: page, PageUp: -page, Home: -source.count(), End: source.count() }[e.key];
 		const old = [...shown].find(([, { row }]) => row === cell?.parentElement);
 		if (!step || !cell || !old || from.closest(".editor") || e.altKey || e.ctrlKey || e.metaKey) return;
 		e.preventDefault();
 		const i = Math.max(0, Math.min(source.count() - 1, old[0] + step)), height = rowHeight();
-		element.scrollTop = Math.min(i * height, Math.max(element.scrollTop, (i + 2) * height - element.clientHeight)); // below the titles
+		to(Math.min(i * height, Math.max(place(), (i + 2) * height - element.clientHeight))); // below the titles
 		now();
 		const row = shown.get(i)?.row, controls = /** @type {"a"} */ ("a, button");
 		(row?.cells[cell.cellIndex]?.querySelector(controls) ?? row?.querySelector(controls) ?? element).focus({ preventScroll: true });
@@ -114,18 +144,27 @@ export function longTable(label, columns, source, o = {}) {
 	}
 
 	function now() {
-		if (forSmall !== small.matches) setColumns(given);
+		if (forSmall !== small.matches) {
+			if (!o.tail || !atEnd) wish = place() / heightIn(forSmall); // rows have another height now
+			setColumns(given);
+		}
 		const count = source.count(), height = rowHeight();
-		if (come > 0) {
-			const top = element.scrollTop;
-			heightOf(above, parseFloat(above.getElementsByTagName("td")[0].style.height) + come * height);
-			if (top > 0) element.scrollTop = top + come * height;
+		shift = Math.min(shift, surplus()); // the list can have become shorter
+		if (come !== 0) {
+			const top = place();
+			heightOf(above, Math.max(0, parseFloat(above.getElementsByTagName("td")[0].style.height) + come * height));
+			if (top > 0) to(Math.max(0, top + come * height));
 			come = 0;
 		}
-		table.setAttribute("aria-rowcount", String(count + 1));
+		table.setAttribute("aria-rowcount", String(source.more?.() ? -1 : count + 1));
 		element.style.height = `${Math.min(count + 1, 1000) * height + element.offsetHeight - element.clientHeight}px`;
+		if (wish > 0) {
+			heightOf(below, Math.min(count * height, tallest())); // else the place may not exist yet
+			to(wish * height);
+			wish = 0;
+		}
 		const stay = o.tail && atEnd;
-		const first = Math.max(0, Math.min(stay ? count : Math.floor(element.scrollTop / height), count - fit()) - spare);
+		const first = Math.max(0, Math.min(stay ? count : Math.floor(place() / height), count - fit()) - spare);
 		const last = Math.min(count, first + fit() + 2 * spare);
 		source.seen?.(first, last);
 		const focused = /** @type {HTMLElement | null} */ (document.activeElement);
@@ -150,13 +189,9 @@ export function longTable(label, columns, source, o = {}) {
 			else body.insertBefore(now.row, next);
 		}
 		if (focused !== document.activeElement && body.contains(focused)) focused?.focus({ preventScroll: true }); // its row has moved
-		heightOf(above, first * height);
-		heightOf(below, (count - last) * height);
+		heightOf(above, Math.max(0, first * height - shift));
+		heightOf(below, Math.max(0, (count - last) * height - surplus() + shift));
 		if (stay) element.scrollTop = element.scrollHeight;
-		if (wish > 0) {
-			element.scrollTop = wish * height; // which draws its rows
-			wish = 0;
-		}
 		stops();
 	}
 
@@ -179,13 +214,13 @@ export function longTable(label, columns, source, o = {}) {
 	return {
 		element, draw, setColumns,
 		/** Returns the first row that can be seen. */
-		top: () => Math.round(element.scrollTop / rowHeight()),
+		top: () => Math.round(place() / rowHeight()),
 		/** Draws the table, and scrolls to a row. @param {number} row */
 		go(row) {
 			wish = row;
 			draw();
 		},
-		/** Draws the table after rows have come before all others: who has scrolled goes on to see the same ones. @param {number} n */
+		/** Draws the table after n rows have come before the others, or gone: who has scrolled goes on to see the same ones. @param {number} n */
 		drawAfter(n) {
 			come += n;
 			draw();
@@ -262,12 +297,12 @@ export function tailTable(label, columns, none, join = () => null) {
 
 /**
  * Returns a loader of full pages for `pages`. The platform may answer with fewer rows than it was
- * asked for, when values are large or few objects match.
+ * asked for, when values are large or few objects match. `some` then gets those that have come so far.
  * @template T
  * @param {number} size rows of a page
  * @param {(cursor: string, limit: number) => Promise<{rows: T[], next?: string}>} load
  */
-export const full = (size, load) => async (/** @type {string} */ cursor) => {
+export const full = (size, load) => async (/** @type {string} */ cursor, /** @type {(rows: T[]) => void} */ some = () => {}) => {
 	/** @type {T[]} */
 	const rows = [];
 	for (;;) {
@@ -275,6 +310,7 @@ export const full = (size, load) => async (/** @type {string} */ cursor) => {
 		rows.push(...got.rows);
 		if (got.next === undefined || rows.length >= size) return { rows, next: got.next };
 		cursor = got.next;
+		some([...rows]);
 	}
 };
 
@@ -283,65 +319,180 @@ export const full = (size, load) => async (/** @type {string} */ cursor) => {
  * dropped and loaded again when they are needed.
  * @template T
  * @param {number} size rows of a page
- * @param {(cursor: string) => Promise<{rows: T[], next?: string}>} load
+ * @param {(cursor: string, some?: (rows: T[]) => void) => Promise<{rows: T[], next?: string}>} load `some` is there if nothing is shown yet
  * @param {(error?: unknown) => void} changed is called when rows have come, or with the reason why not
- * @param {string} [begin] cursor of the first page
- * @returns {Source<T> & {refresh: () => void, more: () => boolean, cursor: (row: number) => string}}
+ * @param {{begin?: string, first?: number, total?: () => Promise<number | undefined>, at?: (row: number) => Promise<string | undefined>,
+ *   row?: (cursor: string) => Promise<number | undefined>, moved?: (rows: number) => void}} [o]
+ *   `begin` is the cursor of the first page, and `first` the row that is shown first. With `total`, the number of all
+ *   rows, and `at`, the cursor of any of them, the list has its whole length at once, and the user can scroll anywhere.
+ *   `row` returns the row at which a cursor is; it and `total` may not know it. `moved` is called when the visible rows
+ *   have moved, because others have come or gone before them.
+ * @returns {Source<T> & {refresh: () => void, renew: () => void, more: () => boolean, measured: () => boolean, place: (row: number) => {from: string, row: number}}}
  */
-export function pages(size, load, changed, begin = "") {
-	/** All pages but the last one are full. @type {{cursor: string, rows?: T[], length: number, loaded: boolean, stale: boolean}[]} */
-	const list = [{ cursor: begin, length: 0, loaded: false, stale: true }];
-	let from = 0, to = 0, busy = false, failed = false;
-	const more = () => !list[list.length - 1].loaded;
+export function pages(size, load, changed, o = {}) {
+	const begin = o.begin ?? "";
+	/** Pages by their number; all but the first and the last one are full. @type {Map<number, {cursor?: string, rows?: T[], part?: boolean, last?: boolean, stale: boolean}>} */
+	const list = new Map([[0, { cursor: begin, stale: true }]]);
+	let head = size; // rows of the first page: fewer if rows have come or gone before the ones that can be seen
+	const start = (/** @type {number} */ page) => (page === 0 ? 0 : head + (page - 1) * size);
+	const pageOf = (/** @type {number} */ row) => Math.ceil((row + 1 - head) / size);
+	/** How many rows there are, as far as is known, and whether that is all. */
+	let length = 0, all = false;
+	let from = o.first ?? 0, to = from, busy = false, failed = false;
+	let anywhere = Boolean(o.total), measured = !anywhere;
+	let asked = -Infinity, counting = false; // when the number of rows was asked for, and whether it soon will be
+
+	/** When the last page was asked for, until when the platform has a rest, and whether rows have changed meanwhile. */
+	let begun = 0, rest = 0, again = false, due = false;
+
+	/**
+	 * Reads how many rows there are, and where the visible ones are among them: if not at once, then two seconds after
+	 * the last time. @param {boolean} [now]
+	 */
+	async function measure(now) {
+		const wait = asked + 2000 - performance.now();
+		if (!anywhere || counting && !now) return;
+		if (wait > 0 && !now) {
+			counting = true;
+			return void setTimeout(() => { counting = false; void measure(); }, wait);
+		}
+		asked = performance.now();
+		const seen = pageOf(from), cursor = seen > 0 && list.get(seen)?.rows && list.get(seen)?.cursor;
+		const [total, row] = await Promise.all([o.total?.(), cursor ? o.row?.(cursor) : undefined].map((number) => number?.catch(() => undefined)));
+		if (total !== undefined) [length, all] = [total, true];
+		else if (!measured) anywhere = false;
+		measured = true;
+		if (row === undefined) {
+			if (total !== undefined) align();
+		} else if (seen === pageOf(from) && list.get(seen)?.cursor === cursor) move(seen, row);
+		changed();
+	}
+
+	/** Gives a page, and those after it, the rows at which they are now. @param {number} page @param {number} row */
+	function move(page, row) {
+		const by = row - start(page);
+		if (by === 0) return;
+		head = (row + size - 1) % size + 1;
+		const after = [...list].filter(([i, p]) => i >= page && p.cursor !== undefined), first = pageOf(row);
+		list.clear();
+		list.set(0, { cursor: begin, stale: true });
+		for (const [i, p] of after) list.set(i - page + first, p);
+		from += by;
+		to += by;
+		o.moved?.(by);
+	}
+
+	/**
+	 * Has pages begin at their rows again, if the platform does not say where they are. They keep their first row
+	 * while others come and go before them, until the last one ends before or after the list does.
+	 */
+	function align() {
+		const moved = [...list].some(([i, { rows, part, last, stale }]) => {
+			if (i === 0 || !rows || part || stale) return false;
+			const end = start(i) + rows.length;
+			return last ? end !== length : end >= length;
+		});
+		if (!moved) return;
+		for (const [i, page] of list) if (i > 0) Object.assign(page, { cursor: undefined, stale: true });
+		void work();
+	}
 
 	/** Loads what is missing among the visible pages and the next one, one after the other. */
 	async function work() {
 		if (busy) return;
 		busy = true;
 		try {
+			if (!measured && from > 0) await measure(true);
 			for (let at = wanted(); at >= 0; at = wanted()) {
-				const page = list[at];
+				begun = performance.now();
+				const page = list.get(at) ?? { stale: true };
+				list.set(at, page);
 				page.stale = false;
-				const { rows, next } = await load(page.cursor);
-				Object.assign(page, { rows, length: rows.length, loaded: true });
-				if (next === undefined) list.length = at + 1;
-				else if (!list[at + 1]) list.push({ cursor: next, length: 0, loaded: false, stale: true });
-				else if (list[at + 1].cursor !== next) Object.assign(list[at + 1], { cursor: next, stale: true });
-				list.forEach((p, i) => { if (Math.abs(i - at) > 30) p.rows = undefined; });
+				page.cursor ??= await o.at?.(start(at));
+				if (page.cursor === undefined) { // the list has become shorter
+					list.delete(at);
+					await measure(true);
+					length = Math.min(length, start(at));
+					changed();
+					continue;
+				}
+				// What is there stays until all has come.
+				const got = await load(page.cursor, page.rows && !page.part ? undefined : (rows) => {
+					if (rows.length === 0) return;
+					Object.assign(page, { rows, part: true });
+					length = Math.max(length, start(at) + rows.length);
+					changed();
+				});
+				const now = [...list].find(([, p]) => p === page)?.[0];
+				if (now === undefined) continue; // the rows have moved meanwhile
+				at = now;
+				const room = start(at + 1) - start(at), rows = got.rows.slice(0, room);
+				const next = got.rows.length > room ? await o.at?.(start(at + 1)) : got.next;
+				const end = start(at) + rows.length;
+				Object.assign(page, { rows, part: false, last: next === undefined });
+				if (next === undefined) {
+					[length, all, measured] = [end, true, true];
+					for (const i of list.keys()) if (i > at) list.delete(i);
+				} else {
+					if (length <= end) [length, all] = [end, false];
+					const after = list.get(at + 1);
+					if (after?.cursor !== next) list.set(at + 1, { ...after, cursor: next, stale: true });
+				}
+				for (const [i, p] of list) if (Math.abs(i - at) > 30) p.rows = undefined;
 				changed();
+				if (next !== undefined || at > 0) void measure(); // which can take longer than the rows
 			}
 		} catch (error) {
 			failed = true;
 			changed(error);
 		} finally {
 			busy = false;
+			rest = performance.now() + 4 * (performance.now() - begun);
+			if (again) later();
 		}
 	}
 
+	function refresh() {
+		failed = again = false;
+		for (const page of list.values()) page.stale = true;
+		void work();
+	}
+
+	/** Loads the visible rows again when the platform has had a rest. */
+	function later() {
+		if (due) return;
+		due = true;
+		setTimeout(() => { due = false; refresh(); }, Math.max(0, rest - performance.now()));
+	}
+
 	function wanted() {
-		const last = Math.min(Math.floor((to + size / 2) / size), list.length - 1); // half a page ahead
-		for (let i = Math.floor(from / size); i <= last; i++) {
-			if (list[i] && (list[i].stale || !list[i].rows)) return i;
+		const last = pageOf(Math.max(0, Math.min(to + size / 2, all ? length - 1 : length))); // half a page ahead
+		for (let i = Math.min(pageOf(from), last); i <= last; i++) {
+			const page = list.get(i);
+			if (!page || page.stale || !page.rows) return i;
 		}
 		return -1;
 	}
 
 	void work();
 	return {
-		count: () => list.reduce((sum, page) => sum + page.length, 0) + (more() && list.length > 1 ? 1 : 0),
-		item: (i) => list[Math.floor(i / size)]?.rows?.[i % size],
+		count: () => length + (!all && length > 0 ? 1 : 0),
+		item: (i) => list.get(pageOf(i))?.rows?.[i - start(pageOf(i))],
 		seen(first, end) {
 			[from, to] = [first, end];
 			if (!failed) void work();
 		},
-		more,
-		/** Returns the cursor of the page that a row is on. */
-		cursor: (row) => list[Math.floor(row / size)]?.cursor ?? "",
+		more: () => !all,
+		/** Reports whether the list has its whole length, if that can be known. */
+		measured: () => measured,
+		/** Returns where a row is: the cursor at which a list can begin, and the number of the row from there on. */
+		place: (row) => (anywhere ? { from: begin, row } : { from: list.get(pageOf(row))?.cursor ?? "", row: row - start(pageOf(row)) }),
 		/** Loads the visible rows again, also after a failure. */
-		refresh() {
-			failed = false;
-			list.forEach((page) => { page.stale = true; });
-			void work();
+		refresh,
+		/** Does that for changes: the longer it takes, the less often. */
+		renew() {
+			if (busy) again = true;
+			else later();
 		},
 	};
 }

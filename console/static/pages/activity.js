@@ -1,11 +1,12 @@
 // Calls and events: what happens on the platform, live; calls in the background; dead letters.
 
-import { allowed, at, changing, every, follow, get, has, inTurn, keepFilter, may } from "../api.js";
+import { allowed, at, changing, every, follow, followsAll, get, has, inTurn, keepFilter, may } from "../api.js";
 import { badge, command, empty, field, h, head, problem, put, renew, section, whole } from "../dom.js";
 import { bulkCalls } from "../bulk.js";
 import { background, saw, single } from "../call.js";
 import { deadLetters, lettersOf } from "../letters.js";
 import { continues, firstLine, lineOf, objectLink, reason } from "../logs.js";
+import { following, happened } from "../quiet.js";
 import { small, tailTable } from "../rows.js";
 import { count, missing, oaas, took, when } from "../text.js";
 
@@ -45,7 +46,7 @@ function message(a) {
 }
 
 /**
- * The live tail of the platform, as the terminal of `oaas dev` shows it.
+ * The live tail of the platform, as `oaas events` and the terminal of `oaas dev` show it.
  * @param {AbortSignal} signal
  */
 export function activities(signal) {
@@ -61,8 +62,10 @@ export function activities(signal) {
 		},
 	]), "Nothing has happened here yet.", (a, b) => (a.kind === "log" && b.kind === "log" && a.function === b.function && !b.missed && continues(a.message ?? "", b.message ?? "")
 		? { ...a, message: `${a.message}\n${b.message}` } : null));
-	void follow("/api/v1/activity?follow=true", { signal, again: list.clear, state: list.loaded, items: (/** @type {Activity[]} */ all) => {
+	signal.addEventListener("abort", () => following(false));
+	void follow("/api/v1/activity?follow=true", { signal, again: list.clear, state: (live, why) => { following(live); list.loaded(live, why); }, items: (/** @type {Activity[]} */ all) => {
 		list.add(all);
+		happened(all);
 		for (const { call, class: cls = "", object, method = "", time } of all) if (call && single(call)) saw({ id: call, cls, object, method, status: "pending", created: time });
 	} });
 	return list;
@@ -71,7 +74,7 @@ export function activities(signal) {
 /** @param {import("../app.js").Place} place */
 export async function page({ query, signal }) {
 	const parts = [];
-	if (has("GET /api/v1/activity")) {
+	if (await followsAll(signal)) {
 		const list = activities(signal);
 		const search = h("input", { type: "search", placeholder: "class, object, method or message", input: apply });
 		const only = h("input", { type: "checkbox", change: apply });
@@ -82,7 +85,7 @@ export async function page({ query, signal }) {
 			list.filter((a) => (!only.checked || failed(a)) && (!text || `${a.class}/${a.object} ${a.method} ${JSON.stringify(a)}`.toLowerCase().includes(text)));
 		}
 		apply();
-		parts.push(section("Live", h("div", { class: "bar" }, field("Filter", search), h("label", { class: "check" }, only, "Only failures")), list.element, h("p", { class: "calm" }, "The terminal of oaas dev shows the same.")));
+		parts.push(section(["Live", "oaas events"], h("div", { class: "bar" }, field("Filter", search), h("label", { class: "check" }, only, "Only failures")), list.element));
 	} else {
 		parts.push(section("Live", await changes(signal)));
 	}
@@ -113,7 +116,7 @@ export async function page({ query, signal }) {
 }
 
 /**
- * The changes of one class, for platforms that do not report all that happens.
+ * The changes of one class, for users who may not follow all that happens, and for older platforms.
  * @param {AbortSignal} signal
  */
 async function changes(signal) {

@@ -61,16 +61,16 @@ export async function page({ names: [cls], query, signal }) {
  */
 function methods(about, signal) {
 	const place = h("div");
-	/** @param {Map<string, import("../metrics.js").Speed>} [speed] */
+	/** @param {Map<string, import("../metrics.js").Stats & {rate: number | null}>} [speed] */
 	const show = (speed) => put(place, table("Methods", ["Method", "Function", "Runs", ...speed ? ["Calls", "Failed", "Per second", "Median", "95 % within"] : []],
 		about.methods.map((m) => {
 			const s = speed?.get(m.name);
 			return [
 				[m.name, " ", m.access !== "PUBLIC" && badge(m.access.toLowerCase(), "calm")],
-				m.device ? "the device" : has("GET /api/v1/local/functions") ? h("a", { href: at`#/functions/${m.function}` }, m.function) : m.function,
+				m.device ? "the device" : has("GET /api/v1/class-runtimes") ? h("a", { href: at`#/functions/${m.function}` }, m.function) : m.function,
 				m.stateless ? "without an object" : m.readonly ? "reading, beside others" : m.device ? "beside others" : "alone on its object",
 				...speed ? [s?.calls.toLocaleString("en") ?? 0, s?.failures ? badge(String(s.failures), "bad") : 0, s?.rate?.toFixed(1) ?? "–",
-					s?.median ? took(s.median) : "–", s?.most ? took(s.most) : "–"] : [],
+					s?.median_ms ? took(s.median_ms) : "–", s?.p95_ms ? took(s.p95_ms) : "–"] : [],
 			];
 		})));
 	show();

@@ -1,19 +1,19 @@
 // A function: its instances, why it failed, its methods and its output, live.
 
-import { Failure, at, every, follow, get, has, may } from "../api.js";
-import { facts, field, h, head, problem, renew, section, table, whole } from "../dom.js";
-import { continues, firstLine, lineOf } from "../logs.js";
-import { tailTable } from "../rows.js";
-import { missing, oaas, when } from "../text.js";
+import { Failure, at, every, get, has } from "../api.js";
+import { facts, h, head, problem, renew, section, table } from "../dom.js";
+import { output } from "../output.js";
+import { oaas } from "../text.js";
 import { stateOf } from "./functions.js";
-
-/** @typedef {{time: string, revision?: string, pid?: number, stream: string, text: string, missed?: number}} Line */
-
-/** Reports whether a runtime has logged a line, below the level of a warning. @param {string} text */
-const harmless = (text) => Boolean(lineOf(text).of) && !/^(ERROR|WARN)/.test(text);
+import { one } from "./runs.js";
 
 /** @param {import("../app.js").Place} place */
-export async function page({ names: [name], signal }) {
+export async function page(place) {
+	return has("GET /api/v1/local/functions") ? local(place) : one(place);
+}
+
+/** A function of this machine. @param {import("../app.js").Place} place */
+async function local({ names: [name], signal }) {
 	const now = h("div");
 	const look = async () => {
 		/** @type {import("./functions.js").Fn[]} */
@@ -31,21 +31,8 @@ export async function page({ names: [name], signal }) {
 	};
 	const f = await look();
 	void every(2000, signal, () => look().catch((error) => renew(now, problem(error)))); // such as that it was deleted
-	const lines = tailTable(`Output of ${name}`, /** @type {import("../rows.js").Column<Line>[]} */ ([
-		{ name: "Time", width: 96, small: 84, cell: (l) => h("time", { datetime: l.time, title: l.time }, when(l.time)) },
-		{ name: "Process", width: 84, late: 2, cell: (l) => l.pid ?? "" },
-		{ name: "Of", width: 220, late: 1, cell: (l) => lineOf(l.text).of },
-		{ name: "Text", small: 240, cell: (l) => whole(missing(l.missed) + l.text, l.stream === "stderr" && !harmless(l.text) ? "log stderr" : "log", missing(l.missed) + firstLine(lineOf(l.text).text)) },
-	]), "What the function prints appears here.", (a, b) => (a.pid === b.pid && a.stream === b.stream && !b.missed && continues(a.text, b.text)
-		? { ...a, text: `${a.text}\n${b.text}` } : null));
-	const reads = has("GET /api/v1/local/functions/{name}/logs") && may("developer", f.package);
-	if (reads) void follow(at`/api/v1/local/functions/${name}/logs?follow=true&tail=5000`, { signal, items: lines.add, again: lines.clear, state: lines.loaded });
-	const search = h("input", { type: "search", placeholder: "text", input: () => {
-		const text = search.value.toLowerCase();
-		lines.filter((l) => l.text.toLowerCase().includes(text));
-	} });
 	return h("div", null, head({ title: name, path: [["Functions", "#/functions"]], command: oaas("func describe", [name]) }), now,
-		reads && section(["Output", oaas("func logs", [name], "--follow")], h("div", { class: "bar" }, field("Filter", search)), lines.element),
+		f.state !== "external" && output(name, f.package, signal), // else it runs elsewhere
 		section("Methods", table("Methods", ["Class", "Method", "Runs", "Callers"], f.methods.map((m) => [
 			h("a", { href: at`#/classes/${m.class}` }, m.class), m.method,
 			m.stateless ? "without an object" : m.readonly ? "reading" : "alone on its object", m.access.toLowerCase(),

@@ -1,8 +1,9 @@
 // The functions with the state of their instances.
 
-import { at, every, get } from "../api.js";
+import { at, every, get, has } from "../api.js";
 import { badge, empty, h, head, renew, table } from "../dom.js";
 import { count } from "../text.js";
+import { list } from "./runs.js";
 
 /**
  * @typedef {{name: string, package: string, version?: string, runtime: string, contract: string, source?: string, url?: string, state: string,
@@ -18,7 +19,12 @@ export const stateOf = (f) => badge(f.state === "idle" ? "asleep" : f.state,
 	/** @type {Record<string, "good" | "busy" | "bad">} */ ({ ready: "good", starting: "busy", failing: "bad" })[f.state] ?? "calm");
 
 /** @param {import("../app.js").Place} place */
-export async function page({ signal }) {
+export async function page(place) {
+	return has("GET /api/v1/local/functions") ? local(place) : list(place);
+}
+
+/** The functions of this machine. @param {import("../app.js").Place} place */
+async function local({ signal }) {
 	const place = h("div");
 	const look = async () => {
 		/** @type {Fn[]} */

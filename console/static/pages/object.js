@@ -111,6 +111,7 @@ function entries(about, id, writes, signal, plot) {
 		const got = await get(`${path}/entries?values=${cut}&limit=${limit}&cursor=${cursor}`, signal);
 		version = got.version;
 		expires = got.expires ? `, expires ${when(got.expires)}` : "";
+		if (known.size > 5000) for (const key of known.keys()) if (!editors.has(key)) known.delete(key);
 		const rows = got.entries.map((e) => {
 			const old = known.get(e.key);
 			if (old?.version === e.version && old.data === e.data) return old; // versions begin anew when all objects were deleted

@@ -95,12 +95,12 @@ function classes(pkg, deployments, environments, changed) {
 }
 
 /**
- * Asks in which environments a class has to run. It returns null if the user does not want to go on.
+ * Asks in which environments a class, or a package, has to run. It returns null if the user does not want to go on.
  * @param {string} cls
  * @param {import("./topology.js").Environment[]} environments
  * @param {string[]} now
  */
-async function chosen(cls, environments, now) {
+export async function chosen(cls, environments, now) {
 	const boxes = environments.map((e) => h("input", { type: "checkbox", value: e.name, checked: now.includes(e.name) }));
 	const list = boxes.map((box, i) => h("label", { class: "check" }, box, box.value, environments[i].health.status === "Healthy" ? null : badge(environments[i].health.status.toLowerCase(), "bad")));
 	const go = await confirmed({ title: `Where does ${cls} run?`, text: "Without a choice, the Package Manager finds environments that fit.", verb: "Deploy", harmless: true, also: h("div", null, list) });

@@ -2,7 +2,8 @@
 
 import { Failure, address, at, changing, every, get, has, inTurn, linesOf, post, send } from "../api.js";
 import { badge, button, command, confirmed, empty, field, h, head, problem, put, say, section, table } from "../dom.js";
-import { oaas, size, when } from "../text.js";
+import { count, oaas, size, when } from "../text.js";
+import { chosen } from "./package.js";
 
 /**
  * @typedef {{key: string, package_name: string, class_key: string, target_envs?: string[], condition: string, odgm?: {partition_count?: number}}} Deployment
@@ -24,17 +25,25 @@ export async function page({ signal }) {
 	/** @param {FileList | null} files */
 	async function take(files) {
 		put(note);
-		let stored = "";
+		const packages = [];
 		for (const file of files ?? []) {
 			try {
-				stored = await store(file);
+				packages.push(...await store(file));
 			} catch (error) {
-				put(note, h("p", null, `${file.name} was refused:`), problem(error));
+				note.append(h("p", null, `${file.name} was refused:`), problem(error));
 			}
 		}
 		input.value = "";
-		if (signal.aborted) return; // the user is elsewhere
-		if (stored) location.hash = at`#/packages/${stored}`; // to deploy it
+		for (const { id, deployments = [] } of packages) {
+			if (signal.aborted) return; // the user is elsewhere
+			try {
+				await deploy(id, deployments);
+			} catch (error) {
+				note.append(h("p", null, `${id} is stored, but not deployed:`), problem(error));
+			}
+		}
+		if (signal.aborted) return;
+		if (packages.length > 0 && !note.firstChild) location.hash = at`#/packages/${packages[packages.length - 1].id}`;
 		else await look();
 	}
 	const drop = h("div", {
@@ -42,7 +51,7 @@ export async function page({ signal }) {
 		drop: (/** @type {DragEvent} */ e) => { e.preventDefault(); drop.classList.remove("over"); void take(e.dataTransfer?.files ?? null); },
 	}, h("p", null, "Drop a package file (YAML or JSON) or a WebAssembly module here, or choose one: "), input, note);
 	return h("div", null, head({ title: "Packages", command: "oaas package list" }), list,
-		has("POST /api/v1/projects") && section("Deploy a folder", folder(look)), has("POST /api/v1/packages") && section(["Store a file", "oaas package apply FILE --overwrite"], drop));
+		has("POST /api/v1/projects") && section("Deploy a folder", folder(look)), has("POST /api/v1/packages") && section(["Deploy a file", "oaas package apply FILE --overwrite --apply-deployments"], drop));
 }
 
 /**
@@ -68,14 +77,15 @@ function stored([packages, deployments, modules], changed) {
 }
 
 /**
- * Stores a package file or a module. It returns the name of the package, or "" for a module.
+ * Stores a package file or a module. It returns the package, if it is one, with the deployments in the file.
  * @param {File} file
+ * @returns {Promise<{id: string, deployments?: Deployment[]}[]>}
  */
 async function store(file) {
 	if (file.name.endsWith(".wasm")) {
 		const module = await (await send("POST", "/api/v1/artifacts", { body: file, headers: { "Content-Type": "application/wasm" } })).json();
 		say(`The module is stored as ${module.url}`);
-		return "";
+		return [];
 	}
 	const text = await file.slice(0, 1 << 16).text(); // of a film that was dropped by mistake, the rest is not read
 	const headers = { "Content-Type": /^\s*\{/.test(text) ? "application/json" : "application/yaml" };
@@ -89,8 +99,34 @@ async function store(file) {
 		if (!name) throw error;
 		answer = await to(at`/api/v1/packages/${name}`); // a new version of it
 	}
-	say(`Package ${answer.id} is ${answer.status}. Deploy its classes next.`);
-	return answer.id;
+	say(`Package ${answer.id} is ${answer.status}`);
+	return [answer];
+}
+
+/**
+ * Deploys a package after a question: as its file says or, if that says nothing, each class as it was before.
+ * @param {string} name
+ * @param {Deployment[]} given
+ */
+async function deploy(name, given) {
+	/** @type {[Package, Deployment[], import("./topology.js").Environment[]]} */
+	const [{ classes }, now, environments] = await Promise.all([
+		get(at`/api/v1/packages/${name}`), get(at`/api/v1/deployments?package_name=${name}`), get("/api/v1/envs"),
+	]);
+	/** @type {Partial<Deployment>[]} */
+	const all = given.length > 0 ? given.map((d) => ({ ...d, package_name: name }))
+		: classes.map((c) => now.find((d) => d.class_key === c.key) ?? { key: `${name}-${c.key}`, package_name: name, class_key: c.key });
+	const open = environments.length > 1 ? all.filter((d) => !d.target_envs?.length) : [];
+	if (open.length > 0) {
+		const targets = await chosen(name, environments, []);
+		if (!targets) return;
+		for (const d of open) Object.assign(d, targets);
+	} else if (all.length === 0 || !await confirmed({
+		title: `Deploy ${name}?`, verb: "Deploy", back: "Not now", harmless: true,
+		text: `The package is stored. ${count(all.length, "class")} will be deployed: ${all.map((d) => d.class_key).join(", ")}.`,
+	})) return;
+	for (const d of all) await post("POST", "/api/v1/deployments", d);
+	say(`${name} is deployed`);
 }
 
 /**

@@ -1,6 +1,6 @@
 // Start: what runs, what is wrong and what to do, and the first commands on an empty platform.
 
-import { address, at, environment, every, get, has } from "../api.js";
+import { address, at, environment, every, followsAll, get, has } from "../api.js";
 import { badge, command, empty, facts, h, head, renew, section } from "../dom.js";
 import { deadLetters } from "../letters.js";
 import { count, oaas, quoted, took } from "../text.js";
@@ -24,7 +24,7 @@ export async function page({ signal }) {
 	await look(now, wrong, letters, signal);
 	void every(30000, signal, readLetters);
 	void every(3000, signal, () => look(now, wrong, letters, signal));
-	const live = has("GET /api/v1/activity") && section("Live", activities(signal).element);
+	const live = await followsAll(signal) && section(["Live", "oaas events"], activities(signal).element);
 	return h("div", { class: "start" }, head({ title: "Start", command: has("GET /api/v1/local/functions") ? "oaas func list" : "oaas class list" }), wrong, now, live);
 }
 
@@ -64,7 +64,7 @@ async function look(now, wrong, letters, signal) {
 		});
 	}
 	for (const e of environments ?? []) {
-		if (e.health.status !== "Healthy") troubles.push({ what: `Environment ${e.name} is ${e.health.status}`, why: "", command: "oaas doctor" });
+		if (e.health.status !== "Healthy") troubles.push({ what: `Environment ${e.name} is ${e.health.status}`, why: e.health.message ?? "", command: "oaas doctor" });
 	}
 	for (const { cls, total, why } of letters) {
 		troubles.push({

@@ -126,7 +126,8 @@ function graph(g, signal) {
 		(columns.get(kind) ?? []).map((n) => {
 			const to = g.edges.filter((e) => e.from_id === n.id).map((e) => names.get(e.to_id));
 			const item = h("li", { class: cut.includes(n) && g.nodes.length > 1 ? "cut" : "", title: n.id, mouseenter: () => light(n.id), mouseleave: () => light("") },
-				kind === "class" ? h("a", { href: at`#/classes/${nameOf(n)}` }, nameOf(n)) : nameOf(n),
+				kind === "class" ? h("a", { href: at`#/classes/${nameOf(n)}` }, nameOf(n))
+					: kind === "function" && has("GET /api/v1/class-runtimes") ? h("a", { href: at`#/functions/${nameOf(n)}` }, nameOf(n)) : nameOf(n),
 				n.status !== "healthy" ? badge(n.status, "bad") : null, to.length > 0 && h("span", { class: "unseen" }, `, connected with ${to.join(", ")}`));
 			places.set(n.id, item);
 			return item;
