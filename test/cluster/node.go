@@ -13,7 +13,7 @@ const (
 	apiPort = 6443
 	// nodePortOfRegistry is the NodePort of the Package Manager, from which nodes pull images of
 	// registry.oaas.test.
-	nodePortOfRegistry = 30500
+	nodePortOfRegistry = 30050
 	// registryPort is the port of the registry beside the cluster, at the machine's address in the
 	// cluster's network.
 	registryPort = 5000
@@ -21,7 +21,7 @@ const (
 
 // The hosts of images, as pods name them. Nodes can reach no other hosts.
 const (
-	// RegistryHost is the registry of the Package Manager in the cluster, at NodePort 30500.
+	// RegistryHost is the registry of the Package Manager in the cluster, at NodePort 30050.
 	RegistryHost = "registry.oaas.test"
 	// ImagesHost is the registry beside the cluster, which runs from the start. Push images to
 	// [Cluster.RegistryAddr].

@@ -37,13 +37,16 @@ func testConsole(t *testing.T, p *platform) {
 	tab.Patience = e2e.Patience
 	tab.Tour(func() {
 		tab.Choose(filepath.Join(dir, "built.yaml"))
+		tab.Click("dialog button", "Deploy")
 		tab.Until(`document.querySelector("h1").textContent === "hello"`)
-		for range 2 {
-			tab.Click("button", "Deploy")
-		}
 		tab.Until(`[...document.querySelectorAll(".badge")].filter((b) => b.textContent === "running").length === 2`)
 		p.known("hello.counter", "hello.audit")
 	})
+	tab.Visit("#/activity", "Calls and events")
+	tab.Sees("hello.audit/a1") // which the trigger has called, in another grid
+	tab.Visit("#/functions/hello-main", "hello-main")
+	tab.Sees("What the function prints appears here.") // from its pods, as far as there are some
+	tab.Until(`document.querySelectorAll("dl").length === 2 && !/unknown/.test(document.querySelector("main").innerText)`)
 	tab.Fine()
 	p.delete("hello")
 }

@@ -19,7 +19,8 @@ import (
 
 // TestCopies runs a class on three nodes, during calls: it grows from one copy to three, loses the
 // pod that leads, then the node of the one that leads next, has all pods replaced one after the
-// other, and shrinks to one copy. No acknowledged call may be lost, or have two effects.
+// other, grows to five copies, and shrinks to three and to one. No acknowledged call may be lost, or
+// have two effects.
 func TestCopies(t *testing.T) {
 	p := prepare(t, cluster.Options{Name: "oaas-three", Nodes: 3, Bare: true})
 	p.installBare()
@@ -80,7 +81,11 @@ func TestCopies(t *testing.T) {
 	}
 	replicated()
 
-	change("log: info", "log: debug")
+	p.command(nil, "sed", "-i", "s/log: info/log: debug/", file)
+	p.Wait("a deployment, as the node may have had the Class Runtime Manager", func(context.Context) error {
+		_, err := p.try(p.env(), p.bin, "func", "deploy", dir, "--timeout", "6m")
+		return err
+	})
 	p.Wait("all pods to be replaced", func(ctx context.Context) error {
 		pods, err := p.gridPods(ctx, "kept")
 		for _, pod := range pods {
@@ -94,6 +99,23 @@ func TestCopies(t *testing.T) {
 	})
 	replicated()
 	goesOn("new pods")
+
+	change("replica_count: 3", "replica_count: 5")
+	p.Wait("five copies on three nodes", func(ctx context.Context) error {
+		err := e2e.ConditionOf(p.runtimes("kept")["counter"], "Replicated")
+		if err != nil && strings.Contains(err.Error(), "of 5 copies, the class stops") {
+			err = nil // the scheduler has put three of them on one node
+		}
+		pods, err2 := p.gridPods(ctx, "kept")
+		if err := errors.Join(err, err2); err != nil || len(pods) != 5 {
+			return fmt.Errorf("%d pods; %v", len(pods), err)
+		}
+		return nil
+	})
+	goesOn("five copies")
+	change("replica_count: 5", "replica_count: 3")
+	replicated()
+	goesOn("three copies again")
 
 	change("replica_count: 3", "replica_count: 1")
 	p.Wait("one pod, with one volume", func(ctx context.Context) error {

@@ -23,10 +23,11 @@ import (
 	"github.com/hpcclab/oaas-go/test/port"
 )
 
-// The node ports of an environment whose Package Manager is outside of the cluster.
+// The node ports of an environment whose Package Manager is outside of the cluster, chosen like the
+// others.
 const (
-	crmPort         = 30188
-	siteGatewayPort = 30182
+	crmPort         = 30084
+	siteGatewayPort = 30082
 )
 
 // TestEnvironments runs a Package Manager outside of two clusters, one with Knative and one

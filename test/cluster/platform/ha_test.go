@@ -12,12 +12,16 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/google/go-containerregistry/pkg/name"
 	v1 "github.com/google/go-containerregistry/pkg/v1"
+	clientv3 "go.etcd.io/etcd/client/v3"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/hpcclab/oaas-go/image"
+	"github.com/hpcclab/oaas-go/manifests"
 	"github.com/hpcclab/oaas-go/test/cluster"
 	"github.com/hpcclab/oaas-go/test/cluster/e2e"
 )
@@ -52,13 +56,75 @@ func TestHA(t *testing.T) {
 			t.Error(err)
 		}
 	})
+	p.Apply(plainVolume)
 	p.install("--overlay", "ha")
 	for _, part := range []struct {
 		name string
 		run  func(*testing.T, *platform)
-	}{{"as one", testAsOne}, {"killed", testKilledInTheMiddle}, {"uninstall", testUninstall}} {
+	}{{"etcd with TLS", testEtcdChangesToTLS}, {"as one", testAsOne}, {"killed", testKilledInTheMiddle}, {"uninstall", testUninstall}} {
 		t.Run(part.name, func(t *testing.T) { part.run(t, p.of(t)) })
 	}
+}
+
+// plainVolume is what an installation of an earlier release has left of its etcd. A new one then has an
+// etcd in plain text.
+const plainVolume = `
+apiVersion: v1
+kind: PersistentVolumeClaim
+metadata: {name: data-oaas-etcd-0, labels: {app.kubernetes.io/name: oaas-etcd, app.kubernetes.io/part-of: oaas}}
+spec:
+  accessModes: [ReadWriteOnce]
+  resources: {requests: {storage: 2Gi}}
+`
+
+// testEtcdChangesToTLS follows docs/install.md, with its API in place of etcdctl, and checks that the
+// records stay.
+func testEtcdChangesToTLS(t *testing.T, p *platform) {
+	p.request(http.MethodPost, p.pm+"/api/v1/packages", fmt.Sprintf(haPackage, "kept")).want(t, http.StatusCreated)
+	encrypted := func() bool {
+		t.Helper()
+		set, err := p.Client.AppsV1().StatefulSets(p.Namespace).Get(p.Ctx, "oaas-etcd", metav1.GetOptions{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		return set.Labels[manifests.TLSLabel] != ""
+	}
+	if encrypted() {
+		t.Error("the volume has members without TLS")
+	}
+	claims, label := p.Client.CoreV1().PersistentVolumeClaims(p.Namespace), fmt.Sprintf(`{"metadata":{"labels":{%q:"true"}}}`, manifests.TLSLabel)
+	for i := range 3 {
+		if _, err := claims.Patch(p.Ctx, fmt.Sprintf("data-oaas-etcd-%d", i), types.MergePatchType, []byte(label), metav1.PatchOptions{}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	ips, err := p.podIPs(p.Ctx, "app.kubernetes.io/name=oaas-etcd")
+	if err != nil {
+		t.Fatal(err)
+	}
+	client, err := clientv3.New(clientv3.Config{Endpoints: []string{"http://" + ips["oaas-etcd-0"] + ":2379"}, DialTimeout: time.Minute})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer client.Close()
+	members, err := client.MemberList(p.Ctx)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, m := range members.Members {
+		if _, err := client.MemberUpdate(p.Ctx, m.ID, []string{"https://" + m.Name + ".oaas-etcd-peers:2380"}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := p.Client.AppsV1().StatefulSets(p.Namespace).Delete(p.Ctx, "oaas-etcd", metav1.DeleteOptions{}); err != nil {
+		t.Fatal(err)
+	}
+	p.oaas("upgrade", "-n", p.Namespace, "--version", "e2e", "--wait", "8m")
+	if !encrypted() {
+		t.Error("the upgrade keeps etcd in plain text")
+	}
+	p.eventually("the package to be there", func() answer { return p.request(http.MethodDelete, p.pm+"/api/v1/packages/kept", "") },
+		func(a answer) bool { return a.status == http.StatusNoContent })
 }
 
 // loadEtcd builds the image of etcd that the overlay names from the etcd binary of the cluster.

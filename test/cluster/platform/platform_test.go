@@ -30,10 +30,11 @@ func TestMain(m *testing.M) {
 	os.Exit(code)
 }
 
-// The node ports of the installation, and the registry's name that the nodes can resolve.
+// The node ports of the installation, below 30086, where Kubernetes chooses none by itself, and the
+// registry's name that the nodes can resolve.
 const (
-	registryPort = 30500
-	gatewayPort  = 30280
+	registryPort = 30050
+	gatewayPort  = 30080
 	registryHost = "registry.oaas.test"
 	root         = "../../.."
 )
@@ -67,7 +68,7 @@ func TestPlatform(t *testing.T) {
 	})
 	t.Run("alone", func(t *testing.T) {
 		p.of(t).parts(false, []part{
-			{"console", testConsole}, {"bridge", testBridge}, {"events", testEvents}, {"dashboards", testDashboards}, {"requirements", testRequirements}, {"many", testMany}, {"grid killed", testGridKilled},
+			{"console", testConsole}, {"bridge", testBridge}, {"events", testEvents}, {"dashboards", testDashboards}, {"requirements", testRequirements}, {"encrypted functions", testEncryptedFunctions}, {"many", testMany}, {"grid killed", testGridKilled},
 			{"parts killed", testPartsKilled}, {"control plane restarted", testControlPlane},
 		})
 	})
