@@ -49,6 +49,7 @@ var scenarios = []scenario{
 	{"grpc", grpcCalls},
 	{"processes", processes},
 	{"encryption", encryption},
+	{"access", access},
 	{"start", start},
 	{"saved", saved},
 	{"events", events},
