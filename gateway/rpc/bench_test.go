@@ -30,7 +30,7 @@ func (b *bare) Set(context.Context, *oprc.SetObjectRequest) (*oprc.EmptyResponse
 }
 
 func bareServer(b *testing.B, overHTTP bool) string {
-	s := grpc.NewServer()
+	s := grpc.NewServer(grpc.StaticStreamWindowSize(streamWindow), grpc.StaticConnWindowSize(connectionWindow))
 	oprc.RegisterDataServiceServer(s, &bare{object: &oprc.ObjectResponse{Obj: benchObject()}})
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

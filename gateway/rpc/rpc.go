@@ -105,6 +105,14 @@ const maxStreams = 250
 // grow only once. Further calls at the same time have new ones.
 const streamWorkers = 64
 
+// The sizes in bytes of the windows for flow control. They are fixed, because gRPC would otherwise
+// answer each request with a ping to measure the connection, which doubles the system calls of a
+// small call. A longer message costs one more round trip.
+const (
+	streamWindow     = 256 << 10
+	connectionWindow = 4 << 20
+)
+
 // NewServer returns a server with all services of this package. It can serve its own listeners
 // (Serve) or run within an HTTP server (see Handler). It returns an error if the configuration is
 // invalid or the registerer already contains metrics with the same names.
@@ -118,6 +126,8 @@ func NewServer(grid Grid, cfg Config) (*grpc.Server, error) {
 	}
 	s := grpc.NewServer(
 		grpc.NumStreamWorkers(streamWorkers),
+		grpc.StaticStreamWindowSize(streamWindow),
+		grpc.StaticConnWindowSize(connectionWindow),
 		grpc.MaxRecvMsgSize(cfg.MaxMessageBytes),
 		grpc.ForceServerCodecV2(newCodec()),
 		grpc.MaxHeaderListSize(cfg.MaxHeaderBytes),

@@ -107,7 +107,7 @@ func serveGRPC(addr string) error {
 	object := kilobyte()
 	object.Metadata = &oprc.ObjMeta{ClsId: "bench.record", ObjectId: new("o1")}
 	c := &constants{object: &oprc.ObjectResponse{Obj: object}}
-	s := grpc.NewServer()
+	s := grpc.NewServer(grpc.StaticStreamWindowSize(256<<10), grpc.StaticConnWindowSize(4<<20)) // as ours
 	oprc.RegisterDataServiceServer(s, c)
 	oprc.RegisterOprcFunctionServer(s, c)
 	return s.Serve(l)
