@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math/rand/v2"
 	"net/http"
 	"os"
 	"os/exec"
@@ -13,6 +14,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -333,26 +335,38 @@ func (r *replicated) kills(ctx context.Context, t *table, kills int) error {
 	return nil
 }
 
-// catchUp compares the rate of writes while a member gets what it has missed with that before.
+// fill writes this many MB of random values through the gateway, each to an object of its own.
+func (r *replicated) fill(ctx context.Context, megabytes int) error {
+	const size, clients = 64 << 10, 16
+	var next atomic.Int64
+	errs := make([]error, clients)
+	var writing sync.WaitGroup
+	for client := range clients {
+		writing.Go(func() {
+			random, value := rand.NewChaCha8([32]byte{byte(client)}), make([]byte, size)
+			for n := next.Add(1); n*size <= int64(megabytes)<<20 && errs[client] == nil; n = next.Add(1) {
+				_, _ = random.Read(value) // never fails
+				_, errs[client] = r.do(ctx, http.MethodPut, fmt.Sprintf("/api/class/bench.record/_/objects/missed%06d/entries/value", n), "application/octet-stream", value)
+			}
+		})
+	}
+	writing.Wait()
+	return errors.Join(errs...)
+}
+
+// catchUp compares the rate of writes while a member gets what it has missed with that afterwards,
+// when there are as many members and as much data.
 func (r *replicated) catchUp(ctx context.Context, t *table, cfg config) error {
 	leader, err := r.members.leader(ctx)
 	if err != nil {
 		return err
 	}
-	before, err := run(ctx, leader.addr, 64, cfg.length, storing(256), driveGRPC)
-	if err != nil {
-		return err
-	}
 	late := r.members[(slices.Index(r.members, leader)+1)%3]
 	late.kill()
-	const size = 15 << 10 // a request is one frame of at most 16 KiB
-	for written := 0; written < cfg.missed<<20; {
-		l, err := run(ctx, leader.addr, 64, time.Second, storing(size), driveGRPC)
-		if err != nil {
-			return err
-		}
-		written += l.count * size
+	if err := r.fill(ctx, cfg.missed); err != nil {
+		return err
 	}
+	time.Sleep(20 * time.Second) // the leader cuts its log, and rearranges its files
 	if err := late.start(ctx); err != nil {
 		return err
 	}
@@ -362,26 +376,26 @@ func (r *replicated) catchUp(ctx context.Context, t *table, cfg config) error {
 		_, err := r.members.leader(ctx)
 		complete <- err
 	}()
-	var rates []float64
-	for {
+	writes := 0
+	for len(complete) == 0 {
 		during, err := run(ctx, leader.addr, 64, time.Second, storing(256), driveGRPC)
 		if err != nil {
 			return err
 		}
-		rates = append(rates, during.rate)
-		select {
-		case err := <-complete:
-			sum := 0.0
-			for _, rate := range rates {
-				sum += rate
-			}
-			rate := sum / float64(len(rates))
-			t.add(fmt.Sprintf("three members: writes of 64 clients while one gets %d MB that it has missed, in %.0f s", cfg.missed, time.Since(begun).Seconds()),
-				fmt.Sprintf("%.0f/s", rate), fmt.Sprintf("before: %.0f/s", before.rate), rate/before.rate)
-			return err
-		default:
-		}
+		writes += during.count
 	}
+	took := time.Since(begun)
+	if err := <-complete; err != nil {
+		return err
+	}
+	after, err := run(ctx, leader.addr, 64, 5*cfg.length, storing(256), driveGRPC)
+	if err != nil {
+		return err
+	}
+	rate := float64(writes) / took.Seconds()
+	t.add(fmt.Sprintf("three members: writes of 64 clients while one gets %d MB that it has missed, in %.0f s", cfg.missed, took.Seconds()),
+		fmt.Sprintf("%.0f/s", rate), fmt.Sprintf("afterwards: %.0f/s", after.rate), rate/after.rate)
+	return nil
 }
 
 // idle measures a member that only keeps a copy while nothing happens.
@@ -390,7 +404,8 @@ func (r *replicated) idle(ctx context.Context, t *table) error {
 	if err != nil {
 		return err
 	}
-	pid := r.members[(slices.Index(r.members, leader)+1)%3].cmd.Process.Pid
+	idle := r.members[(slices.Index(r.members, leader)+1)%3]
+	pid := idle.cmd.Process.Pid
 	const length = 20
 	before := ticks(pid)
 	time.Sleep(length * time.Second)
@@ -398,6 +413,9 @@ func (r *replicated) idle(ctx context.Context, t *table) error {
 	status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
 	_, memory, _ := strings.Cut(string(status), "VmRSS:")
 	memory, _, _ = strings.Cut(memory, "\n")
-	t.note("an idle member that does not lead: memory, processor", fmt.Sprintf("%s, %.1f %% of a core", strings.TrimSpace(memory), float64(used)/length))
+	_, goroutines, _ := strings.Cut(idle.get("/metrics"), "\ngo_goroutines ")
+	goroutines, _, _ = strings.Cut(goroutines, "\n")
+	t.note("an idle member that does not lead: memory, goroutines, processor",
+		fmt.Sprintf("%s, %s, %.1f %% of a core", strings.TrimSpace(memory), goroutines, float64(used)/length))
 	return nil
 }
