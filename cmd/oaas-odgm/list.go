@@ -180,7 +180,7 @@ func (s *server) awaitListing(ctx context.Context, own string) error {
 		return err
 	}
 	s.log.Info("waiting to become a member", "address", l.Addr().String())
-	mux := healthMux(func(context.Context) (string, error) { return "ready: not in the list of members yet", nil })
+	mux := healthMux(newRegistry(nil), func(context.Context) (string, error) { return "ready: not in the list of members yet", nil })
 	mux.Handle("GET /members", s.shown(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { answerMembers(w, []replica.Status{{Name: own}}) })))
 	return serveHTTP(ctx, &http.Server{Handler: mux, ReadHeaderTimeout: 10 * time.Second, ConnContext: on}, l, time.Second)
 }

@@ -191,7 +191,7 @@ func (s *server) standBy(ctx context.Context) (*replica.Term, error) {
 		term, _ := s.member.Lead(ctx)
 		leads <- term
 	}()
-	mux := healthMux(func(ctx context.Context) (string, error) {
+	mux := healthMux(newRegistry(s.member), func(ctx context.Context) (string, error) {
 		ctx, cancel := context.WithTimeout(ctx, time.Second)
 		defer cancel()
 		return "ready: another member leads", s.member.Ready(ctx)

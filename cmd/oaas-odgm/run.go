@@ -15,8 +15,6 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
-	"github.com/prometheus/client_golang/prometheus/collectors"
-	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"github.com/hpcclab/oaas-go/auth"
 	"github.com/hpcclab/oaas-go/auth/audit"
@@ -140,8 +138,8 @@ func (s *server) serve(ctx context.Context, classes []odgm.Class) (err error) {
 		defer cancel()
 		err = errors.Join(err, close(ctx))
 	}
-	registry := prometheus.NewRegistry()
-	registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}), s.files)
+	registry := newRegistry(s.member)
+	registry.MustRegister(s.files)
 	sessionConfig, err := process.Session(s.cfg.Zenoh, s.log)
 	if err != nil {
 		return err
@@ -351,14 +349,13 @@ func serveHTTP(ctx context.Context, server *http.Server, l net.Listener, drain t
 
 // health returns the handler for requests that are not gRPC.
 func (s *server) health(ctx context.Context, registry *prometheus.Registry) http.Handler {
-	mux := healthMux(func(context.Context) (string, error) { return odgm.Readiness(s.grid.Damage()), s.ready(ctx) })
+	mux := healthMux(registry, func(context.Context) (string, error) { return odgm.Readiness(s.grid.Damage()), s.ready(ctx) })
 	mux.Handle("GET /configz", s.shown(s.files))
 	copies := &backup.Server{Grid: s.grid, Stopping: ctx.Done(), Audit: s.record}
 	mux.HandleFunc("GET "+backup.SavePath, s.known(copies.Save))
 	mux.HandleFunc("POST "+backup.RestorePath, s.known(copies.Restore))
 	s.memberRoutes(mux)
 	mux.HandleFunc("GET "+remote.LinePath, s.line)
-	mux.Handle("GET /metrics", promhttp.HandlerFor(registry, promhttp.HandlerOpts{}))
 	return mux
 }
 

@@ -75,6 +75,15 @@ var grid = Dashboard{
 				{`histogram_quantile(0.99, sum by (le) (rate(oaas_shard_commit_seconds_bucket{namespace=~"$namespace"}[$__rate_interval])))`, "p99"},
 			}},
 		}},
+		{"Copies", []Panel{
+			{"Missing copies", Short, "As the leader of each class with several copies sees them.", []Query{
+				{`max by (pod) (oaas_members_missing{namespace=~"$namespace"} and oaas_member_leads == 1)`, "{{pod}}"},
+			}},
+			{"Commits that a copy lacks", Short, "", []Query{{`max by (pod) (oaas_member_behind{namespace=~"$namespace"})`, "{{pod}}"}}},
+			{"Elections", Short, "Many mean that the network or a disk stalls.", []Query{
+				{`max by (pod) (delta(oaas_member_term{namespace=~"$namespace"}[$__rate_interval]))`, "{{pod}}"},
+			}},
+		}},
 		{"Mailboxes", []Panel{
 			{"Waiting for the turn of an object", Short, "", []Query{{`sum(oaas_mailbox_waiting{namespace=~"$namespace"})`, "waiting"}}},
 			{"Time of waiting (p99)", Seconds, "Of those that waited at all.", []Query{

@@ -70,6 +70,20 @@ spec:
           annotations:
             summary: "Events in {{ $labels.namespace }} became dead letters"
             description: "Targets refused them, or did not accept them in all attempts. They are kept: oaas trigger dead CLASS lists them."
+        - alert: OaasNoLeader
+          expr: max by (namespace, pod) (oaas_member_has_leader) == 0
+          for: 2m
+          labels: {severity: critical}
+          annotations:
+            summary: "{{ $labels.pod }} in {{ $labels.namespace }} knows no leader"
+            description: "It is cut off, or most copies of its class are away, so that nothing can be written. oaas grid status names the missing members."
+        - alert: OaasCopiesMissing
+          expr: max by (namespace, pod) (oaas_members_missing * oaas_member_leads) > 0
+          for: 10m
+          labels: {severity: warning}
+          annotations:
+            summary: "The class that {{ $labels.pod }} leads lacks {{ $value }} of its copies"
+            description: "It serves, but tolerates fewer failures than it asks for. oaas grid status says what to do."
         - alert: OaasBackupsFail
           expr: sum by (namespace, pod) (increase(oaas_backup_failures_total[1h])) > 0
           for: 1h

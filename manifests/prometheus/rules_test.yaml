@@ -18,6 +18,9 @@ tests:
       - {series: 'oaas_outbox_lag_seconds{namespace="oaas",pod="grid-0"}', values: "59x60"}
       - {series: 'oaas_outbox_dead_letters_total{namespace="oaas"}', values: "7x60"}
       - {series: 'oaas_backup_failures_total{namespace="oaas",pod="grid-0"}', values: "1x60"}
+      - {series: 'oaas_member_has_leader{namespace="oaas",pod="grid-0"}', values: "1x58 0 1"}
+      - {series: 'oaas_member_leads{namespace="oaas",pod="grid-0"}', values: "1x60"}
+      - {series: 'oaas_members_missing{namespace="oaas",pod="grid-0"}', values: "0x55 1x4"}
       - {series: 'autoscaler_desired_pods{namespace_name="oaas",configuration_name="cart"}', values: "2x60"}
       - {series: 'autoscaler_actual_pods{namespace_name="oaas",configuration_name="cart"}', values: "2x60"}
       - {series: 'kn_revision_pods_desired{k8s_namespace_name="oaas",kn_configuration_name="shop"}', values: "2x60"}
@@ -39,6 +42,8 @@ tests:
       - {alertname: OaasMailboxesFull, eval_time: 1h, exp_alerts: []}
       - {alertname: OaasOutboxLag, eval_time: 1h, exp_alerts: []}
       - {alertname: OaasDeadLetters, eval_time: 1h, exp_alerts: []}
+      - {alertname: OaasNoLeader, eval_time: 1h, exp_alerts: []}
+      - {alertname: OaasCopiesMissing, eval_time: 1h, exp_alerts: []}
       - {alertname: OaasBackupsFail, eval_time: 1h, exp_alerts: []}
       - {alertname: OaasFunctionShortOfPods, eval_time: 1h, exp_alerts: []}
       - {alertname: OaasRouterDrops, eval_time: 1h, exp_alerts: []}
@@ -67,6 +72,12 @@ tests:
       - {series: 'oaas_outbox_lag_seconds{namespace="oaas",pod="grid-0"}', values: "0+60x60"}
       - {series: 'oaas_outbox_dead_letters_total{namespace="oaas"}', values: "0+1x60"}
       - {series: 'oaas_backup_failures_total{namespace="oaas",pod="grid-0"}', values: "0+1x90"}
+      - {series: 'oaas_member_has_leader{namespace="oaas",pod="grid-0"}', values: "1x60"}
+      - {series: 'oaas_member_leads{namespace="oaas",pod="grid-0"}', values: "1x60"}
+      - {series: 'oaas_members_missing{namespace="oaas",pod="grid-0"}', values: "1x60"}
+      - {series: 'oaas_member_has_leader{namespace="oaas",pod="grid-1"}', values: "0x60"}
+      - {series: 'oaas_member_leads{namespace="oaas",pod="grid-1"}', values: "0x60"}
+      - {series: 'oaas_members_missing{namespace="oaas",pod="grid-1"}', values: "2x60"}
       - {series: 'autoscaler_desired_pods{namespace_name="oaas",configuration_name="cart"}', values: "2x60"}
       - {series: 'autoscaler_actual_pods{namespace_name="oaas",configuration_name="cart"}', values: "1x60"}
       - {series: 'kn_revision_pods_desired{k8s_namespace_name="oaas",kn_configuration_name="shop"}', values: "2x60"}
@@ -138,6 +149,20 @@ tests:
             exp_annotations:
               summary: "Events in oaas became dead letters"
               description: "Targets refused them, or did not accept them in all attempts. They are kept: oaas trigger dead CLASS lists them."
+      - alertname: OaasNoLeader
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: {severity: critical, namespace: oaas, pod: grid-1}
+            exp_annotations:
+              summary: "grid-1 in oaas knows no leader"
+              description: "It is cut off, or most copies of its class are away, so that nothing can be written. oaas grid status names the missing members."
+      - alertname: OaasCopiesMissing
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: {severity: warning, namespace: oaas, pod: grid-0}
+            exp_annotations:
+              summary: "The class that grid-0 leads lacks 1 of its copies"
+              description: "It serves, but tolerates fewer failures than it asks for. oaas grid status says what to do."
       - alertname: OaasBackupsFail
         eval_time: 90m
         exp_alerts:

@@ -152,6 +152,25 @@ spec:
       expr: sum by (namespace) (increase(oaas_outbox_dead_letters_total[10m])) > 0
       labels:
         severity: warning
+    - alert: OaasNoLeader
+      annotations:
+        description: It is cut off, or most copies of its class are away, so that
+          nothing can be written. oaas grid status names the missing members.
+        summary: '{{ $labels.pod }} in {{ $labels.namespace }} knows no leader'
+      expr: max by (namespace, pod) (oaas_member_has_leader) == 0
+      for: 2m
+      labels:
+        severity: critical
+    - alert: OaasCopiesMissing
+      annotations:
+        description: It serves, but tolerates fewer failures than it asks for. oaas
+          grid status says what to do.
+        summary: The class that {{ $labels.pod }} leads lacks {{ $value }} of its
+          copies
+      expr: max by (namespace, pod) (oaas_members_missing * oaas_member_leads) > 0
+      for: 10m
+      labels:
+        severity: warning
     - alert: OaasBackupsFail
       annotations:
         description: 'No scheduled backup has succeeded for an hour; they are repeated.
@@ -2004,6 +2023,148 @@ data:
           },
           "id": 9,
           "panels": [],
+          "title": "Copies",
+          "type": "row"
+        },
+        {
+          "datasource": {
+            "type": "prometheus",
+            "uid": "${datasource}"
+          },
+          "description": "As the leader of each class with several copies sees them.",
+          "fieldConfig": {
+            "defaults": {
+              "min": 0,
+              "unit": "short"
+            },
+            "overrides": []
+          },
+          "gridPos": {
+            "h": 8,
+            "w": 8,
+            "x": 0,
+            "y": 19
+          },
+          "id": 10,
+          "options": {
+            "legend": {
+              "displayMode": "list",
+              "placement": "bottom"
+            },
+            "tooltip": {
+              "mode": "multi"
+            }
+          },
+          "targets": [
+            {
+              "datasource": {
+                "type": "prometheus",
+                "uid": "${datasource}"
+              },
+              "expr": "max by (pod) (oaas_members_missing{namespace=~\"$namespace\"} and oaas_member_leads == 1)",
+              "legendFormat": "{{pod}}",
+              "refId": "A"
+            }
+          ],
+          "title": "Missing copies",
+          "type": "timeseries"
+        },
+        {
+          "datasource": {
+            "type": "prometheus",
+            "uid": "${datasource}"
+          },
+          "description": "",
+          "fieldConfig": {
+            "defaults": {
+              "min": 0,
+              "unit": "short"
+            },
+            "overrides": []
+          },
+          "gridPos": {
+            "h": 8,
+            "w": 8,
+            "x": 8,
+            "y": 19
+          },
+          "id": 11,
+          "options": {
+            "legend": {
+              "displayMode": "list",
+              "placement": "bottom"
+            },
+            "tooltip": {
+              "mode": "multi"
+            }
+          },
+          "targets": [
+            {
+              "datasource": {
+                "type": "prometheus",
+                "uid": "${datasource}"
+              },
+              "expr": "max by (pod) (oaas_member_behind{namespace=~\"$namespace\"})",
+              "legendFormat": "{{pod}}",
+              "refId": "A"
+            }
+          ],
+          "title": "Commits that a copy lacks",
+          "type": "timeseries"
+        },
+        {
+          "datasource": {
+            "type": "prometheus",
+            "uid": "${datasource}"
+          },
+          "description": "Many mean that the network or a disk stalls.",
+          "fieldConfig": {
+            "defaults": {
+              "min": 0,
+              "unit": "short"
+            },
+            "overrides": []
+          },
+          "gridPos": {
+            "h": 8,
+            "w": 8,
+            "x": 16,
+            "y": 19
+          },
+          "id": 12,
+          "options": {
+            "legend": {
+              "displayMode": "list",
+              "placement": "bottom"
+            },
+            "tooltip": {
+              "mode": "multi"
+            }
+          },
+          "targets": [
+            {
+              "datasource": {
+                "type": "prometheus",
+                "uid": "${datasource}"
+              },
+              "expr": "max by (pod) (delta(oaas_member_term{namespace=~\"$namespace\"}[$__rate_interval]))",
+              "legendFormat": "{{pod}}",
+              "refId": "A"
+            }
+          ],
+          "title": "Elections",
+          "type": "timeseries"
+        },
+        {
+          "collapsed": false,
+          "gridPos": {
+            "h": 1,
+            "w": 24,
+            "x": 0,
+            "y": 27
+          },
+          "id": 13,
+          "panels": [],
           "title": "Mailboxes",
           "type": "row"
         },
@@ -2024,9 +2185,9 @@ data:
             "h": 8,
             "w": 8,
             "x": 0,
-            "y": 19
+            "y": 28
           },
-          "id": 10,
+          "id": 14,
           "options": {
             "legend": {
               "displayMode": "list",
@@ -2067,9 +2228,9 @@ data:
             "h": 8,
             "w": 8,
             "x": 8,
-            "y": 19
+            "y": 28
           },
-          "id": 11,
+          "id": 15,
           "options": {
             "legend": {
               "displayMode": "list",
@@ -2110,9 +2271,9 @@ data:
             "h": 8,
             "w": 8,
             "x": 16,
-            "y": 19
+            "y": 28
           },
-          "id": 12,
+          "id": 16,
           "options": {
             "legend": {
               "displayMode": "list",
@@ -2142,9 +2303,9 @@ data:
             "h": 1,
             "w": 24,
             "x": 0,
-            "y": 27
+            "y": 36
           },
-          "id": 13,
+          "id": 17,
           "panels": [],
           "title": "Outbox",
           "type": "row"
@@ -2166,9 +2327,9 @@ data:
             "h": 8,
             "w": 6,
             "x": 0,
-            "y": 28
+            "y": 37
           },
-          "id": 14,
+          "id": 18,
           "options": {
             "legend": {
               "displayMode": "list",
@@ -2209,9 +2370,9 @@ data:
             "h": 8,
             "w": 6,
             "x": 6,
-            "y": 28
+            "y": 37
           },
-          "id": 15,
+          "id": 19,
           "options": {
             "legend": {
               "displayMode": "list",
@@ -2252,9 +2413,9 @@ data:
             "h": 8,
             "w": 6,
             "x": 12,
-            "y": 28
+            "y": 37
           },
-          "id": 16,
+          "id": 20,
           "options": {
             "legend": {
               "displayMode": "list",
@@ -2295,9 +2456,9 @@ data:
             "h": 8,
             "w": 6,
             "x": 18,
-            "y": 28
+            "y": 37
           },
-          "id": 17,
+          "id": 21,
           "options": {
             "legend": {
               "displayMode": "list",

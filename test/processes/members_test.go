@@ -113,6 +113,37 @@ func TestMembers(t *testing.T) {
 	})
 }
 
+// TestMetricsOfMembers reads the metrics of all members: Prometheus takes a process without any for
+// one that is down.
+func TestMetricsOfMembers(t *testing.T) {
+	t.Parallel()
+	_, m := startWithMembers(t)
+	shows := func(p *process, lines ...string) bool {
+		_, text := try(http.MethodGet, "http://"+p.addr+"/metrics", nil)
+		return !slices.ContainsFunc(lines, func(line string) bool { return !strings.Contains(text, "\n"+line+"\n") })
+	}
+	// stands reports whether one of these members leads, and all of them agree with it.
+	stands := func(running []*process, missing string) bool {
+		leaders := 0
+		for _, p := range running {
+			if !shows(p, "oaas_member_has_leader 1", "oaas_member_behind 0", "oaas_members_missing "+missing) {
+				return false
+			}
+			if shows(p, "oaas_member_leads 1") {
+				leaders++
+			}
+		}
+		return leaders == 1
+	}
+	until(t, "all members are there", func() bool { return stands(m.grids, "0") })
+	m.grids[0].kill()
+	until(t, "one member is missing", func() bool { return stands(m.grids[1:], "1") })
+	m.grids[1].kill()
+	until(t, "no member leads", func() bool {
+		return shows(m.grids[2], "oaas_member_has_leader 0", "oaas_member_leads 0", "oaas_members_missing 2")
+	})
+}
+
 // TestLeaderLosesItsRouter has a router for each member, and kills that of the leader: the other
 // members still reach it, but gateways do not, so another one has to lead.
 func TestLeaderLosesItsRouter(t *testing.T) {

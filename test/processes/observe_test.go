@@ -55,7 +55,8 @@ func TestDashboards(t *testing.T) {
 		t.Fatal(err)
 	}
 	newProcess(t, "oaas-router", metrics, "--listen", "tcp/"+zenoh, "--metrics", metrics, "--rules", rules, "--rules-data", t.TempDir()).start()
-	newProcess(t, "oaas-odgm", grid, append(connect, "--listen", grid, "--data-dir", t.TempDir(), "--package", file)...).start()
+	newProcess(t, "oaas-odgm", grid, append(connect, "--listen", grid, "--data-dir", t.TempDir(), "--package", file,
+		"--members", memberNames(t, 1)[0], "--member", "m0")...).start()
 	c := &cluster{t: t, gate: newProcess(t, "oaas-gateway", gate, append(connect, "--listen", gate)...)}
 	c.gate.start()
 	prometheus := startPrometheus(t, map[string]string{"oaas-router": metrics, "oaas-odgm": grid, "oaas-gateway": gate})

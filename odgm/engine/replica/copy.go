@@ -93,16 +93,20 @@ func (f *freshness) observe(asked time.Time, replies []reply, applied uint64) {
 	if !f.pending.IsZero() {
 		return // the copy has to reach that first
 	}
-	var leader *Status
+	if leader := leaderOf(replies); leader != nil {
+		f.pending, f.wanted = asked, leader.Applied
+		f.reach(applied)
+	}
+}
+
+// leaderOf returns the status of the latest leader that has answered, or nil.
+func leaderOf(replies []reply) (leader *Status) {
 	for i := range replies {
 		if s := &replies[i].status; replies[i].err == nil && s.Leader == s.Name && s.Name != "" && (leader == nil || s.Term > leader.Term) {
 			leader = s
 		}
 	}
-	if leader != nil {
-		f.pending, f.wanted = asked, leader.Applied
-		f.reach(applied)
-	}
+	return leader
 }
 
 // reach records that the copy has an entry.

@@ -332,6 +332,7 @@ func (m *Member) keepMembers(ctx context.Context) {
 		replies := m.askAll(asking)
 		cancel()
 		m.fresh.observe(asked, replies, m.machine.applied.Load())
+		m.standing.Store(standingOf(replies, m.machine.applied.Load()))
 		if ctx.Err() != nil || m.isReplaced(replies) {
 			return
 		}

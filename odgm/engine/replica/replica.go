@@ -86,6 +86,8 @@ type Member struct {
 	single  bool          // there was data of a grid without members at the start
 	fresh   freshness
 
+	standing atomic.Pointer[standing] // for the metrics
+
 	drained atomic.Bool // see Drain
 	letGo   atomic.Bool // the group has removed this member
 	cutOff  time.Time   // since when clients do not reach this member; only used by keepMembers
@@ -137,6 +139,7 @@ func Open(cfg Config) (_ *Member, err error) {
 		cfg.Logger = slog.New(slog.DiscardHandler)
 	}
 	m := &Member{cfg: cfg, log: cfg.Logger.With("member", cfg.Name), notify: make(chan bool, 16), hungUp: make(chan struct{}, 1), changed: make(chan struct{}), asked: make(chan struct{})}
+	m.standing.Store(&standing{})
 	m.SetPeers(cfg.Peers, cfg.Revision)
 	if _, found := m.peer(cfg.Name); !found {
 		return nil, fmt.Errorf("member %q is not among the members %v", cfg.Name, cfg.Peers)
