@@ -2,14 +2,18 @@ package rule
 
 import (
 	"hash/maphash"
+	"maps"
 	"sync"
 	"time"
 
+	"github.com/hpcclab/oaas-go/broker/event"
 	"github.com/hpcclab/oaas-go/odgm/device"
+	"github.com/hpcclab/oaas-go/odgm/object"
 )
 
-// echoes remembers what rules have written to entries. The grid publishes such a change without
-// saying what led to it, so that a rule that matches its own output would go on for ever.
+// echoes remembers what rules have written to entries. The grid publishes such a change, and sends
+// the events of its triggers, without saying what led to it, so that a rule that matches its own
+// output would go on for ever.
 type echoes struct {
 	seed maphash.Seed
 	mu   sync.Mutex
@@ -38,7 +42,8 @@ func (e *echoes) hash(key string, value []byte) uint64 {
 	return h.Sum64()
 }
 
-// echo tells all rules on the entries that an action writes what will be published there.
+// echo tells what an action writes to all rules that can get it back: those on the entries, and
+// those that take events.
 func (e *Engine) echo(a *Action) {
 	at, err := device.Parse(a.Address)
 	if err != nil {
@@ -49,11 +54,17 @@ func (e *Engine) echo(a *Action) {
 		return
 	}
 	flows := e.all()
-	for _, entry := range change.Puts {
-		at.Key = entry.Key
+	entries := change.Puts
+	for _, key := range change.Deletes {
+		entries = append(entries, object.Entry{Key: key})
+	}
+	for _, entry := range entries {
+		if at.Key, err = object.NormalizeKey(entry.Key); err != nil {
+			return
+		}
 		m := &Message{Key: at.String()}
 		for _, f := range flows {
-			if f.rule.Load().Takes(m) {
+			if r := f.rule.Load(); r.From.Event != nil || r.Takes(m) {
 				f.echoes.add(m.Key, entry.Data, a.depth)
 			}
 		}
@@ -66,27 +77,35 @@ func (e *echoes) add(key string, value []byte, depth uint32) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if len(e.made) >= mostEchos {
-		for hash, old := range e.made {
-			if now.Sub(old.at) > echoTime {
-				delete(e.made, hash)
-			}
-		}
-		if len(e.made) >= mostEchos {
+		maps.DeleteFunc(e.made, func(_ uint64, old echo) bool { return now.Sub(old.at) > echoTime })
+		if len(e.made) > mostEchos*3/4 { // else the next writes would search again
 			clear(e.made)
 		}
 	}
 	e.made[e.hash(key, value)] = echo{depth, now}
 }
 
+// entryOf returns the address of the entry whose change a message can be.
+func entryOf(m *Message) string {
+	if m.Event == nil {
+		return m.Key
+	}
+	var at device.Address
+	at.Class, _ = m.Event.Extensions[event.AttrClass].(string)
+	at.Object, _ = m.Event.Extensions[event.AttrObject].(string)
+	at.Key, _ = m.Event.Extensions[event.AttrKey].(string)
+	return at.String()
+}
+
 // take returns the depth of a message that is the echo of a write, and 0 for all others. Each write
 // has one echo for each rule.
-func (e *echoes) take(key string, value []byte) uint32 {
+func (e *echoes) take(m *Message) uint32 {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if len(e.made) == 0 {
 		return 0
 	}
-	hash := e.hash(key, value)
+	hash := e.hash(entryOf(m), m.Payload)
 	found, ok := e.made[hash]
 	if !ok || time.Since(found.at) > echoTime {
 		return 0

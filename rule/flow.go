@@ -35,7 +35,7 @@ type flow struct {
 	stats    stats
 	once     once
 	patience patience
-	// echoes has what rules have written to entries on the key of this one.
+	// echoes has what rules have written to entries, and can come back to this one.
 	echoes *echoes
 
 	// These are nil for a rule that takes events.
@@ -182,7 +182,6 @@ func (f *flow) take(s zenoh.Sample) {
 	if f.has(beside) {
 		return
 	}
-	m.Depth = max(m.Depth, f.echoes.take(m.Key, m.Payload))
 	f.accept(m, nil)
 }
 
@@ -251,7 +250,12 @@ func (f *flow) accept(m *Message, answer func(error)) {
 		done = func(error) {}
 	}
 	f.stats.received()
-	if m.Depth >= shard.DefaultMaxDepth {
+	told := m.Depth
+	if m.Depth = max(told, f.echoes.take(m)); m.Depth >= shard.DefaultMaxDepth {
+		if told < m.Depth { // after an error it would come again, and then be no echo
+			defer done(nil)
+			done = func(error) {}
+		}
 		f.drop(droppedLoop, m, fault.New(fault.LoopDetected, "%d rules and triggers led to it: is there a loop?", m.Depth), done)
 		return
 	}
@@ -347,9 +351,9 @@ func (f *flow) send(ctx context.Context, r *Rule, sink *eventing.Sink, ev *recor
 		return f.e.publish(ctx, a)
 	case toEntry:
 		f.e.echo(a)
-		return f.e.objects.write(ctx, a.Address, a.Event.Data, a.Event.Time)
+		return f.e.objects.write(ctx, a)
 	}
-	return f.e.objects.call(ctx, a.Address, "rule:"+r.Name+":"+a.Event.ID, a)
+	return f.e.objects.call(ctx, a, "rule:"+r.Name+":"+a.Event.ID)
 }
 
 // remember keeps the last failure of an event, for the dead-letter sink.

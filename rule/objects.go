@@ -29,15 +29,16 @@ func changeOf(address string, payload []byte) (object.Change, error) {
 	return at.Change(payload, time.Time{})
 }
 
-// write writes entries as a device does that has measured them at this time. The object is made if
-// it does not exist.
-func (o objects) write(ctx context.Context, address string, payload []byte, measured time.Time) error {
-	at, err := device.Parse(address)
+// write writes entries as a device does that has measured them at the time of the action. The object
+// is made if it does not exist.
+func (o objects) write(ctx context.Context, a *Action) error {
+	payload := a.Event.Data
+	at, err := device.Parse(a.Address)
 	if err != nil {
 		return err
 	}
-	_, err = o.ask(ctx, at.String(), append([]byte{}, payload...), map[string]string{ // nil would be a question
-		keys.Time: measured.UTC().Format(time.RFC3339Nano),
+	_, err = o.ask(ctx, a, at.String(), append([]byte{}, payload...), map[string]string{ // nil would be a question
+		keys.Time: a.Event.Time.UTC().Format(time.RFC3339Nano),
 	})
 	if fault.CodeOf(err) != fault.NoObject {
 		return err
@@ -51,7 +52,7 @@ func (o objects) write(ctx context.Context, address string, payload []byte, meas
 	for _, e := range change.Puts {
 		values[e.Key] = &oprc.ValData{Data: e.Data}
 	}
-	_, err = o.send(ctx, keys.In(at.Class, keys.Any).Set(at.Object), &oprc.ObjData{
+	_, err = o.send(ctx, a, keys.In(at.Class, keys.Any).Set(at.Object), &oprc.ObjData{
 		Metadata: &oprc.ObjMeta{ClsId: at.Class, ObjectId: &at.Object}, Entries: values,
 	}, nil)
 	return err
@@ -60,8 +61,8 @@ func (o objects) write(ctx context.Context, address string, payload []byte, meas
 // call calls a method. Calls with the same id take effect once. A method that a device runs has
 // been called when the call is stored, as by triggers: the device may be asleep for longer than any
 // attempt lasts.
-func (o objects) call(ctx context.Context, address, id string, a *Action) error {
-	m, err := methodOf(address)
+func (o objects) call(ctx context.Context, a *Action, id string) error {
+	m, err := methodOf(a.Address)
 	if err != nil {
 		return err
 	}
@@ -71,7 +72,7 @@ func (o objects) call(ctx context.Context, address, id string, a *Action) error 
 		k = keys.Of(m.class, 0) // a stateless function belongs to no partition
 		request = &oprc.InvocationRequest{ClsId: m.class, FnId: m.name, Payload: a.Event.Data}
 	}
-	reply, err := o.send(ctx, k.Invoke(m.object, m.name), request, map[string]string{
+	reply, err := o.send(ctx, a, k.Invoke(m.object, m.name), request, map[string]string{
 		keys.IdempotencyKey: id, keys.ContentType: a.Event.DataContentType, keys.Stored: "true",
 	})
 	if err != nil {
@@ -79,7 +80,7 @@ func (o objects) call(ctx context.Context, address, id string, a *Action) error 
 	}
 	var answer oprc.InvocationResponse
 	if err := proto.Unmarshal(reply.Payload(), &answer); err != nil {
-		return fault.Wrap(fault.BadReply, err, "call %s", address)
+		return fault.Wrap(fault.BadReply, err, "call %s", a.Address)
 	}
 	if answer.GetStatus() == oprc.ResponseStatus_OKAY {
 		return nil
@@ -88,25 +89,28 @@ func (o objects) call(ctx context.Context, address, id string, a *Action) error 
 	if known, err := keys.DecodeAttachment(reply.Attachment()); err == nil && known[keys.Code] != "" {
 		code = fault.Code(known[keys.Code])
 	}
-	return fault.New(code, "call %s: %s", address, strings.TrimSpace(string(answer.GetPayload())))
+	return fault.New(code, "call %s: %s", a.Address, strings.TrimSpace(string(answer.GetPayload())))
 }
 
 // send sends a message of OaaS-RS as a query, and returns the first reply.
-func (o objects) send(ctx context.Context, k keys.Key, m proto.Message, beside map[string]string) (zenoh.Sample, error) {
+func (o objects) send(ctx context.Context, a *Action, k keys.Key, m proto.Message, beside map[string]string) (zenoh.Sample, error) {
 	payload, err := proto.MarshalOptions{}.MarshalAppend([]byte{}, m)
 	if err != nil {
 		return zenoh.Sample{}, fault.Wrap(fault.Internal, err, "encode the request")
 	}
-	return o.ask(ctx, k.String(), payload, beside)
+	return o.ask(ctx, a, k.String(), payload, beside)
 }
 
-// ask sends a query and returns its first reply.
-func (o objects) ask(ctx context.Context, key string, payload []byte, beside map[string]string) (zenoh.Sample, error) {
+// ask sends a query in the trace of an action, and returns its first reply.
+func (o objects) ask(ctx context.Context, a *Action, key string, payload []byte, beside map[string]string) (zenoh.Sample, error) {
 	expr, err := zenoh.NewKeyExpr(key)
 	if err != nil {
 		return zenoh.Sample{}, fault.Wrap(fault.InvalidArgument, err, "address")
 	}
 	attached := map[string]string{keys.Code: ""} // asks for the codes of errors
+	if a.traceparent != "" {
+		attached[keys.Traceparent] = a.traceparent
+	}
 	for name, value := range beside {
 		if value != "" {
 			attached[name] = value

@@ -11,12 +11,14 @@ import (
 	"time"
 
 	"github.com/hpcclab/oaas-go/api/function"
+	"github.com/hpcclab/oaas-go/api/oprc"
 	"github.com/hpcclab/oaas-go/broker/zenoh"
 	"github.com/hpcclab/oaas-go/broker/zenoh/wire"
 	"github.com/hpcclab/oaas-go/odgm"
 	"github.com/hpcclab/oaas-go/odgm/call"
 	"github.com/hpcclab/oaas-go/odgm/endpoint"
 	"github.com/hpcclab/oaas-go/odgm/object"
+	"github.com/hpcclab/oaas-go/odgm/record"
 )
 
 // machines connects a grid with the class factory.machine to the router of a rig.
@@ -187,4 +189,66 @@ rules:
 	r.until("echo", "the loop has ended", func(s Status) bool { return s.Dropped["loop"] == 1 && s.Delivered == 10 })
 	r.put("factory.machine/m1/speed", "8")
 	r.until("echo", "the device is heard", func(s Status) bool { return s.Delivered == 11 })
+}
+
+// A rule that gets the events of the entries which it writes ends, although the grid counts their
+// depth anew. All rounds are in one trace.
+func TestLoopsThroughTriggers(t *testing.T) {
+	const trace = "0af7651916cd43dd8448eb211c80319c"
+	for name, to := range map[string]string{
+		"one object":  `{entry: "factory.lamp/l1/n", value: value + 1}`,
+		"new objects": `{entry: "factory.lamp/l{value}/n", value: value + 1}`,
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newRig(t, Config{}, "rules: [{name: a, from: {event: {}}, to: "+to+"}]")
+			var untraced atomic.Int32
+			back := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, request *http.Request) {
+				if !strings.Contains(request.Header.Get("Ce-Traceparent"), trace) {
+					untraced.Add(1)
+				}
+				answer := httptest.NewRecorder()
+				if r.serve(answer, request); answer.Code != http.StatusAccepted {
+					t.Errorf("the answer is %d, so the event comes again and begins a new loop", answer.Code)
+				}
+				w.WriteHeader(answer.Code)
+			}))
+			t.Cleanup(back.Close)
+			target := &record.Target{Sink: back.URL + "/rules/a"}
+			if err := r.machines(nil).Deploy(t.Context(), odgm.Class{Name: "factory.lamp", Package: "factory", Triggers: []*record.ClassTrigger{
+				{Name: "new", On: oprc.EventType_EVENT_TYPE_DATA_CREATE, Target: target},
+				{Name: "changed", On: oprc.EventType_EVENT_TYPE_DATA_UPDATE, Target: target},
+			}}); err != nil {
+				t.Fatal(err)
+			}
+			r.post("a", `{"specversion":"1.0","id":"1","source":"/a","type":"t","data":0,"traceparent":"00-`+trace+`-b7ad6b7169203331-01"}`)
+			r.until("a", "the loop has ended or goes on", func(s Status) bool { return s.Dropped["loop"] > 0 || s.Delivered > 30 })
+			if s := r.status("a"); s.Delivered > 10 || untraced.Load() > 0 {
+				t.Errorf("the rule has had %d rounds, %d of them outside of the trace", s.Delivered, untraced.Load())
+			}
+		})
+	}
+}
+
+// The grid also publishes deletions, and keys in small letters. Loops through these end, too.
+func TestEchoesInOtherForms(t *testing.T) {
+	for name, to := range map[string]string{
+		"deletions":       `{entry: "factory.robot/{m}/on", value: "value == null ? dyn(1) : null"}`,
+		"capital letters": `{entry: "factory.robot/{m}", value: '{"On": value + 1}'}`,
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newRig(t, Config{}, `rules: [{name: a, from: {key: "factory.robot/{m}/on"}, to: `+to+`}]`)
+			grid := r.machines(nil)
+			if err := grid.Deploy(t.Context(), odgm.Class{Name: "factory.robot", Package: "factory", Devices: &odgm.Devices{}}); err != nil {
+				t.Fatal(err)
+			}
+			m1 := odgm.Target{Class: "factory.robot", Partition: odgm.AnyPartition, ID: "m1"}
+			if _, err := grid.Write(t.Context(), m1, object.Change{Puts: []object.Entry{{Key: "on", Data: []byte("1")}}}, odgm.WriteOptions{}); err != nil {
+				t.Fatal(err)
+			}
+			r.until("a", "the loop has ended or goes on", func(s Status) bool { return s.Dropped["loop"] > 0 || s.Delivered > 30 })
+			if s := r.status("a"); s.Delivered > 10 {
+				t.Errorf("the rule has had %d rounds", s.Delivered)
+			}
+		})
+	}
 }
