@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -204,6 +205,8 @@ func encode(value any) (data []byte, contentType string, err error) {
 		return []byte(v), plain.Text, nil
 	case []byte:
 		return v, plain.Bytes, nil
+	case map[string]any, []any:
+		spellNumbers(v)
 	}
 	var out bytes.Buffer
 	encoder := json.NewEncoder(&out)
@@ -212,6 +215,31 @@ func encode(value any) (data []byte, contentType string, err error) {
 		return nil, "", fault.Wrap(fault.InvalidArgument, err, "encode the value")
 	}
 	return bytes.TrimSuffix(out.Bytes(), []byte("\n")), plain.JSON, nil
+}
+
+// spellNumbers replaces the numbers in a value that JSON does not have by the texts that protobuf's
+// JSON has for them. Otherwise one broken sensor would cost all values of a message.
+func spellNumbers(value any) any {
+	switch v := value.(type) {
+	case map[string]any:
+		for name := range v {
+			v[name] = spellNumbers(v[name])
+		}
+	case []any:
+		for i := range v {
+			v[i] = spellNumbers(v[i])
+		}
+	case float64:
+		switch {
+		case math.IsNaN(v):
+			return "NaN"
+		case math.IsInf(v, 1):
+			return "Infinity"
+		case math.IsInf(v, -1):
+			return "-Infinity"
+		}
+	}
+	return value
 }
 
 func (r *Rule) setAttributes(a *Action, m *Message, s *condition.Scope) (err error) {

@@ -7,6 +7,7 @@ import (
 	"math"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -178,5 +179,35 @@ func TestSparkplugChangedRule(t *testing.T) {
 	r.put("spBv1.0/plant/NDATA/gw", payload("", 21))
 	if got := next().Payload().String(); got != `{"Temperature":21}` {
 		t.Errorf("the rule has published %s", got)
+	}
+}
+
+// Nodes name the types of their metrics only at birth, also those without an alias. Without the
+// type, a negative number would be a huge one.
+func TestSparkplugTypes(t *testing.T) {
+	const int16Type, int32Type, uint32Type, minusFive = 2, 3, 7, 1<<32 - 5
+	message := func(key string, fields ...uint64) *Message { // of the metric T, whose fields are in pairs
+		m := protowire.AppendString(protowire.AppendTag(nil, 1, protowire.BytesType), "T")
+		for field := range slices.Chunk(fields, 2) {
+			m = protowire.AppendVarint(protowire.AppendTag(m, protowire.Number(field[0]), protowire.VarintType), field[1])
+		}
+		return &Message{Key: "spBv1.0/plant/" + key, Payload: protowire.AppendBytes(protowire.AppendTag(nil, 2, protowire.BytesType), m)}
+	}
+	got := applied(t, `{key: "spBv1.0/**", format: sparkplug}`, ", value: value.metrics.T", ".",
+		message("NBIRTH/gw", 4, int16Type, 10, 1), message("DBIRTH/gw/a", 4, uint32Type, 10, 2), message("DBIRTH/gw/b", 2, 9, 4, int32Type, 10, 3),
+		message("NDATA/gw", 10, minusFive), message("DDATA/gw/a", 10, minusFive), message("DDATA/gw/b", 2, 9, 10, minusFive),
+		message("DDATA/gw/b", 2, 9, 10, minusFive),
+	)
+	if want := []string{"1", "2", "3", "-5", "4294967291", "-5", "-5"}; !slices.Equal(got, want) {
+		t.Errorf("the values are %v, want %v", got, want)
+	}
+}
+
+// A sensor that reports NaN or an infinity does not cost the other values of its message.
+func TestNumbersWithoutJSON(t *testing.T) {
+	got := applied(t, "{key: a, format: cbor}", "", ".",
+		&Message{Key: "a", Payload: []byte("\xa3\x61a\x01\x61b\xf9\x7e\x00\x61c\x82\xf9\x7c\x00\xf9\xfc\x00")})
+	if want := `{"a":1,"b":"NaN","c":["Infinity","-Infinity"]}`; got[0] != want {
+		t.Errorf("the value is %s, want %s", got[0], want)
 	}
 }

@@ -10,11 +10,17 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 )
 
-// sparkplug decodes payloads of Sparkplug B. Nodes name their metrics only at birth, and then send
-// numbers for them, which it remembers.
+// sparkplug decodes payloads of Sparkplug B. Nodes tell the names and types of their metrics only at
+// birth, and then send a number or only the name. So it remembers them.
 type sparkplug struct {
 	mu    sync.Mutex
-	nodes map[string]map[uint64]metric // by group and node, by alias
+	nodes map[string]map[metricID]metric // by group and node
+}
+
+// metricID identifies a metric of a node: by its alias, or by its device and name.
+type metricID struct {
+	alias        uint64
+	device, name string
 }
 
 type metric struct {
@@ -26,16 +32,16 @@ type metric struct {
 	value any
 }
 
-// mostAliases limits what is remembered of each node.
-const mostAliases = 1 << 16
+// mostMetrics limits what is remembered of each node. A metric with an alias counts twice.
+const mostMetrics = 1 << 17
 
-func newSparkplug() *sparkplug { return &sparkplug{nodes: map[string]map[uint64]metric{}} }
+func newSparkplug() *sparkplug { return &sparkplug{nodes: map[string]map[metricID]metric{}} }
 
 // decode returns the time, the number and the metrics of a payload by their names.
 func (s *sparkplug) decode(key string, payload []byte) (any, error) {
 	metrics := map[string]any{}
 	value := map[string]any{"metrics": metrics}
-	node, birth := nodeOf(key)
+	node, device, birth := nodeOf(key)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if birth {
@@ -46,12 +52,15 @@ func (s *sparkplug) decode(key string, payload []byte) (any, error) {
 		case 1:
 			value["timestamp"] = unsigned(n)
 		case 2:
-			m, err := readMetric(data, s.nodes[node])
+			m, err := readMetric(data, device, s.nodes[node])
 			if err != nil {
 				return err
 			}
 			if m.name != "" && m.short {
-				s.remember(node, m)
+				s.remember(node, metricID{alias: m.alias}, m)
+			}
+			if m.name != "" && m.kind != 0 {
+				s.remember(node, metricID{device: device, name: m.name}, m)
 			}
 			metrics[cmp.Or(m.name, "alias:"+strconv.FormatUint(m.alias, 10))] = m.value
 		case 3:
@@ -62,30 +71,30 @@ func (s *sparkplug) decode(key string, payload []byte) (any, error) {
 	return value, err
 }
 
-func (s *sparkplug) remember(node string, m metric) {
+func (s *sparkplug) remember(node string, id metricID, m metric) {
 	known := s.nodes[node]
 	if known == nil {
-		known = map[uint64]metric{}
+		known = map[metricID]metric{}
 		s.nodes[node] = known
 	}
-	if len(known) < mostAliases {
-		known[m.alias] = metric{name: m.name, kind: m.kind}
+	if len(known) < mostMetrics {
+		known[id] = metric{name: m.name, kind: m.kind}
 	}
 }
 
-// nodeOf returns the group and the node of a key such as spBv1.0/plant/DDATA/gateway/machine, and
-// whether the node is born with it.
-func nodeOf(key string) (node string, birth bool) {
+// nodeOf returns the group and the node of a key such as spBv1.0/plant/DDATA/gateway/machine, its
+// device if it has one, and whether the node is born with it.
+func nodeOf(key string) (node, device string, birth bool) {
 	_, rest, found := strings.Cut("/"+key, "/spBv1.0/")
 	levels := strings.Split(rest, "/")
 	if !found || len(levels) < 3 {
-		return key, false
+		return key, "", false
 	}
-	return levels[0] + "/" + levels[2], levels[1] == "NBIRTH"
+	return levels[0] + "/" + levels[2], strings.Join(levels[3:], "/"), levels[1] == "NBIRTH"
 }
 
-// readMetric reads a metric. One without a name has that of its alias.
-func readMetric(data []byte, known map[uint64]metric) (m metric, err error) {
+// readMetric reads a metric. One without a name or a type has what is known of it.
+func readMetric(data []byte, device string, known map[metricID]metric) (m metric, err error) {
 	var raw uint64
 	var text []byte
 	var field protowire.Number
@@ -104,9 +113,11 @@ func readMetric(data []byte, known map[uint64]metric) (m metric, err error) {
 		}
 		return nil
 	})
+	id := metricID{device: device, name: m.name}
 	if m.name == "" && m.short {
-		m.name, m.kind = known[m.alias].name, cmp.Or(m.kind, known[m.alias].kind)
+		id = metricID{alias: m.alias}
 	}
+	m.name, m.kind = cmp.Or(m.name, known[id].name), cmp.Or(m.kind, known[id].kind)
 	if !m.null {
 		m.value = metricValue(field, m.kind, raw, text)
 	}
