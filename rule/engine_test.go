@@ -19,6 +19,7 @@ import (
 	"google.golang.org/protobuf/types/descriptorpb"
 
 	"github.com/hpcclab/oaas-go/api/fault"
+	"github.com/hpcclab/oaas-go/broker/keys"
 	"github.com/hpcclab/oaas-go/broker/zenoh"
 )
 
@@ -627,4 +628,59 @@ func TestReadAgain(t *testing.T) {
 	}
 	write(file, text)
 	check("as before", `{"kelvin":7}`, "")
+}
+
+// Only the URL of a sink has a password to hide. Other targets are shown as they are.
+func TestTargetsAreShown(t *testing.T) {
+	dead := newSink(t, nil)
+	r := newRig(t, Config{}, `
+rules:
+- {name: a, from: {key: a}, to: {publish: "shard/{int(value) % 4}"}}
+- {name: b, from: {key: b}, to: {publish: "{value > 1 ? 'high' : 'low'}/b"}}
+- {name: c, from: {key: c}, to: {call: "no.class/100%"}, delivery: {retry: 0, deadLetterSink: `+dead.URL+`}}`)
+	for name, want := range map[string]string{"a": "shard/{int(value) % 4}", "b": "{value > 1 ? 'high' : 'low'}/b"} {
+		if got := r.status(name).To; got != want {
+			t.Errorf("the target of %s is shown as %q, want %q", name, got, want)
+		}
+	}
+	r.put("c", "1")
+	if got := dead.wait(t, 1)[0].Extensions["knativeerrordest"]; got != "no.class/100%" {
+		t.Errorf("the target of a dead letter is %q", got)
+	}
+}
+
+// offer passes a message to the rules as a gateway does, and returns the number of answers.
+func (r *rig) offer(key string) (answers int) {
+	r.t.Helper()
+	replies, err := r.client.Get(r.t.Context(), zenoh.MustKeyExpr(key), "", nil, &zenoh.GetOptions{
+		Target: zenoh.QueryTargetAll, Payload: []byte("1"), Attachment: keys.EncodeAttachment(map[string]string{keys.MessageID: key}),
+	})
+	if err != nil {
+		r.t.Fatal(err)
+	}
+	for range replies {
+		answers++
+	}
+	return answers
+}
+
+// A message of a gateway is answered also if its rule has just become one for events.
+func TestOfferWhileRuleChanges(t *testing.T) {
+	r := newRig(t, Config{}, `rules: [{name: a, from: {key: "f/*"}, to: {publish: out}}]`)
+	changed, err := Parse([]byte(`rules: [{name: a, from: {event: {}}, to: {publish: out}}]`), "", ".")
+	if err != nil {
+		t.Fatal(err)
+	}
+	r.engine.flow("a").rule.Store(changed[0]) // as set does before it withdraws the offer
+	if n := r.offer(keys.Take + "f/1"); n != 1 {
+		t.Errorf("the gateway has %d answers", n)
+	}
+}
+
+// Queries with wildcards that reach a rule by chance are no messages.
+func TestQueriesOfOthers(t *testing.T) {
+	r := newRig(t, Config{}, `rules: [{name: a, from: {key: "f/*"}, to: {publish: out}}]`)
+	if n := r.offer("**"); n != 0 || r.status("a").Received != 0 {
+		t.Errorf("there are %d answers, and the rule is %+v", n, r.status("a"))
+	}
 }

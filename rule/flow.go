@@ -381,7 +381,7 @@ func (f *flow) bury(ev *record.Event, c *record.Bury) *record.Event {
 	if ev.Extensions == nil {
 		ev.Extensions = map[string]string{}
 	}
-	ev.Extensions["knativeerrordest"] = eventing.Redact(ev.GetKey())
+	ev.Extensions["knativeerrordest"] = shown(ev.GetMethod(), ev.GetKey())
 	if ev.GetMethod() != toSink { // which has no attributes yet
 		ev.Type, ev.Target = "oaas.message", &record.Target{Source: "/oaas/rules/" + r.Name}
 	}

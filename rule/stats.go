@@ -132,10 +132,8 @@ const (
 
 func (f *flow) status(queued state) Status {
 	r, s := f.rule.Load(), &f.stats
-	_, to := r.To.target()
-	to = eventing.Redact(to)
 	v := Status{
-		Name: r.Name, From: r.From.String(), To: to, State: StateOK,
+		Name: r.Name, From: r.From.String(), To: shown(r.To.target()), State: StateOK,
 		Received: s.taken.Load(), Matched: s.matched.Load(), Delivered: s.delivered.Load(), Retries: s.retries.Load(), DeadLetters: s.deadLetters.Load(),
 		Queued: queued.count, QueuedBytes: queued.bytes, Dropped: map[string]uint64{},
 	}
@@ -157,6 +155,14 @@ func (f *flow) status(queued state) Status {
 	v.Rate = math.Round(s.level/window.Seconds()*10) / 10
 	v.LastError, v.LastErrorAt = s.last, s.lastAt
 	return v
+}
+
+// shown returns the address of a target for people: that of a sink is without its password.
+func shown(kind, address string) string {
+	if kind == toSink {
+		return eventing.Redact(address)
+	}
+	return address
 }
 
 // String returns the key, or the event.

@@ -20,18 +20,20 @@ func (f *flow) offer(ctx context.Context, r *Rule) (*zenoh.Queryable, error) {
 	if err != nil {
 		return nil, err
 	}
-	return f.e.cfg.Session.DeclareQueryable(ctx, key, zenoh.Closure[*zenoh.Query]{Call: f.answer}, nil)
+	answer := func(q *zenoh.Query) { f.answer(q, r.keys.expr) } // by then, the rule may have no keys
+	return f.e.cfg.Session.DeclareQueryable(ctx, key, zenoh.Closure[*zenoh.Query]{Call: answer}, nil)
 }
 
 // answer takes a message and answers when it is on disk or delivered, with the keys of the rule.
 // Only senders of messages that can be taken later get an error; all others are counted, as for
 // publications.
-func (f *flow) answer(q *zenoh.Query) {
+func (f *flow) answer(q *zenoh.Query, on zenoh.KeyExpr) {
+	key, meant := strings.CutPrefix(q.KeyExpr().String(), keys.Take)
 	beside, err := keys.DecodeAttachment(q.Attachment())
-	if err != nil {
-		return // it is not from this platform
+	if err != nil || !meant {
+		return // it is not from a gateway
 	}
-	m := &Message{Key: strings.TrimPrefix(q.KeyExpr().String(), keys.Take), Payload: q.Payload(), ID: beside[keys.MessageID], Time: time.Now()}
+	m := &Message{Key: key, Payload: q.Payload(), ID: beside[keys.MessageID], Time: time.Now()}
 	if _, deleted := beside[keys.Deleted]; deleted {
 		m.Payload = nil
 	} else if m.Payload == nil {
@@ -46,7 +48,7 @@ func (f *flow) answer(q *zenoh.Query) {
 					Encoding: zenoh.EncodingZenohString.WithSchema(string(fault.CodeOf(err))),
 				})
 			} else {
-				err = q.Reply(q.Context(), q.KeyExpr(), []byte(f.rule.Load().keys.expr.String()), &zenoh.ReplyOptions{
+				err = q.Reply(q.Context(), q.KeyExpr(), []byte(on.String()), &zenoh.ReplyOptions{
 					Attachment: keys.EncodeAttachment(map[string]string{keys.Taker: f.taker()}),
 				})
 			}
