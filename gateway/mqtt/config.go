@@ -44,6 +44,8 @@ type Config struct {
 	// Forward, if not nil, gets the publications whose topics belong to no class. If it does not
 	// take one, the publication is refused. After a temporary error it gets the publication again.
 	Forward func(ctx context.Context, p Publication) (taken bool, err error) `json:"-"`
+
+	packetTime time.Duration // replaces the constant in tests
 }
 
 // Publication is a message from a client.

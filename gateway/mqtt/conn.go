@@ -2,8 +2,10 @@ package mqtt
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"errors"
+	"io"
 	"net"
 	"os"
 	"sync"
@@ -98,32 +100,61 @@ const packetTime = 30 * time.Second
 // smallPacket is the size up to which packets do not count towards the memory limit.
 const smallPacket = 8 << 10
 
+// begun is a connection whose client has begun a packet, and has to go on with it.
+type begun conn
+
+func (b *begun) Read(into []byte) (int, error) {
+	if err := b.more(); err != nil {
+		return 0, err
+	}
+	n, err := b.in.Read(into)
+	return n, stayedHalf(err)
+}
+
+func (b *begun) ReadByte() (byte, error) {
+	if err := b.more(); err != nil {
+		return 0, err
+	}
+	next, err := b.in.ReadByte()
+	return next, stayedHalf(err)
+}
+
+func (b *begun) more() error {
+	if b.in.Buffered() > 0 {
+		return nil
+	}
+	return (*conn)(b).await(cmp.Or(b.s.cfg.packetTime, packetTime))
+}
+
+func stayedHalf(err error) error {
+	if errors.Is(err, os.ErrDeadlineExceeded) {
+		return &packet.Error{Reason: packet.KeepAliveTimeout, Text: "the rest of a packet has not come within " + packetTime.String()}
+	}
+	return err
+}
+
 // next reads a packet. Its cost has to be given back to the budget of the server.
 func (c *conn) next() (h packet.Header, body []byte, cost int, err error) {
-	if h, err = packet.ReadHeader(c.in); err != nil {
+	if _, err = c.in.Peek(1); err != nil {
+		return h, nil, 0, err
+	}
+	if h, err = packet.ReadHeader((*begun)(c)); err != nil {
 		return h, nil, 0, err
 	}
 	if h.Size > c.s.cfg.MaxPacketBytes {
 		return h, nil, 0, &packet.Error{Reason: packet.TooLarge, Text: "the packet is larger than MQTT_MAX_PACKET_BYTES"}
 	}
-	if h.Size > smallPacket {
-		if !c.s.memory.take(h.Size, c.leaving) {
-			return h, nil, 0, c.why
-		}
-		cost = h.Size
+	// The beginning comes first, so that a header alone takes nothing from other clients.
+	body = make([]byte, min(h.Size, smallPacket))
+	if _, err = io.ReadFull((*begun)(c), body); err != nil || h.Size == len(body) {
+		return h, body, 0, err
 	}
-	body = make([]byte, h.Size)
-	for rest := body; len(rest) > 0 && err == nil; {
-		if c.in.Buffered() == 0 {
-			if err = c.await(packetTime); err != nil {
-				break
-			}
-		}
-		n := 0
-		n, err = c.in.Read(rest)
-		rest = rest[n:]
+	if !c.s.memory.take(h.Size, c.leaving) {
+		return h, nil, 0, c.why
 	}
-	return h, body, cost, err
+	whole := make([]byte, h.Size)
+	_, err = io.ReadFull((*begun)(c), whole[copy(whole, body):])
+	return h, whole, h.Size, err
 }
 
 // read handles packets until the connection ends, and returns why.

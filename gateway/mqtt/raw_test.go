@@ -294,3 +294,37 @@ func TestKeepAlive(t *testing.T) {
 		t.Errorf("disconnected with %#x", got.ReasonCode)
 	}
 }
+
+// A packet that stays half ends its connection, wherever it is cut, long before the keep-alive.
+func TestHalfPackets(t *testing.T) {
+	r := newRig(t, func(c *Config) { c.packetTime = 100 * time.Millisecond })
+	halves := []string{"\x30", "\x30\x80", "\x30\x20\x00\x03a"}
+	for _, half := range halves {
+		c := r.dial()
+		if _, err := c.Write([]byte("\x10\x0d\x00\x04MQTT\x05\x02\x00\x00\x00\x00\x00" + half)); err != nil {
+			t.Fatal(err)
+		}
+		receive[*packets.Connack](c)
+		if got := receive[*packets.Disconnect](c); got.ReasonCode != 0x8d || !strings.Contains(got.Properties.ReasonString, "rest of a packet") {
+			t.Errorf("%q: disconnected with %#x, %q", half, got.ReasonCode, got.Properties.ReasonString)
+		}
+	}
+	if n := testutil.ToFloat64(r.server.metrics.ended.WithLabelValues("silent")); int(n) != len(halves) {
+		t.Errorf("%v connections are counted, want %d", n, len(halves))
+	}
+}
+
+// A client that only announces a large packet does not keep those of others waiting.
+func TestAnnouncedPacket(t *testing.T) {
+	r := newRig(t, func(c *Config) { c.MaxPacketBytes, c.MaxInFlightBytes, c.packetTime = 1<<14, 1<<14, time.Hour })
+	half := r.dial()
+	half.connect(packets.Connect{ClientID: "half"})
+	if _, err := half.Write([]byte("\xc0\x00" + "\x30\x80\x80\x01\x00")); err != nil {
+		t.Fatal(err)
+	}
+	receive[*packets.Pingresp](half) // the server reads on at once
+	c := r.dial()
+	c.connect(packets.Connect{ClientID: "other"})
+	c.send(packets.PUBLISH, &packets.Publish{Topic: "iot.thermostat/t1/image", QoS: 1, PacketID: 1, Payload: make([]byte, 10_000), Properties: &packets.Properties{}})
+	receive[*packets.Puback](c)
+}
