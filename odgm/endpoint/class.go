@@ -60,15 +60,18 @@ func (c *class) declare(ctx context.Context, spec *odgm.Class) error {
 	return errors.Join(append(errs, c.publish(ctx, spec))...)
 }
 
-// withdraw removes all declarations of the class.
+// withdraw removes all declarations of the class, and stops publishing its changes.
 func (c *class) withdraw(ctx context.Context) error {
+	defer c.events.end()
+	return c.undeclare(ctx)
+}
+
+func (c *class) undeclare(ctx context.Context) error {
 	var errs []error
 	for _, thing := range c.things {
 		errs = append(errs, thing.Undeclare(ctx))
 	}
 	c.things = nil
-	c.events.end()
-	c.events = nil
 	return errors.Join(errs...)
 }
 

@@ -172,7 +172,11 @@ func (e *Endpoint) Close(ctx context.Context) error {
 	e.mu.Unlock()
 	errs := []error{e.capabilities.Undeclare(ctx)}
 	for _, c := range classes {
-		errs = append(errs, c.withdraw(ctx))
+		errs = append(errs, c.undeclare(ctx))
+	}
+	e.publishLast(ctx, classes)
+	for _, c := range classes {
+		c.events.end()
 	}
 	e.lanes.close()
 	e.answers.close()

@@ -32,6 +32,7 @@ func localityOf(text string) (zenoh.Locality, error) {
 // publishing publishes the changes of a class.
 type publishing struct {
 	audience
+	last   chan struct{} // closed to stop when all present changes are published
 	ended  chan struct{} // closed when publishing has stopped for any reason
 	cancel context.CancelFunc
 	wait   sync.Once
@@ -50,6 +51,30 @@ func (p *publishing) end() {
 	}
 	p.cancel()
 	p.wait.Do(func() { <-p.ended })
+}
+
+// lastChangesTime is how long an endpoint that closes goes on publishing changes.
+const lastChangesTime = 5 * time.Second
+
+// publishLast waits until the changes that are committed have been published: the next process
+// begins with those after its start.
+func (e *Endpoint) publishLast(ctx context.Context, classes map[string]*class) {
+	if !e.session.IsConnected() {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, lastChangesTime)
+	defer cancel()
+	for _, c := range classes {
+		if c.events == nil {
+			continue
+		}
+		close(c.events.last)
+		select {
+		case <-c.events.ended:
+		case <-ctx.Done():
+			e.log.Warn("the last changes before the stop may not be published", "class", c.name, "error", ctx.Err())
+		}
+	}
 }
 
 // publish starts, restarts or stops the publication of changes as the spec demands: devices always
@@ -87,11 +112,11 @@ func (c *class) publish(ctx context.Context, spec *odgm.Class) error {
 		return fmt.Errorf("publish changes: %w", err)
 	}
 	running, cancel := context.WithCancel(auth.With(c.e.ctx, auth.Platform))
-	p := &publishing{audience: wanted, ended: make(chan struct{}), cancel: cancel}
+	p := &publishing{audience: wanted, last: make(chan struct{}), ended: make(chan struct{}), cancel: cancel}
 	begun := c.e.begin(func() {
 		defer close(p.ended)
 		defer stream.Close()
-		c.publishAll(running, stream, wanted)
+		c.publishAll(running, stream, wanted, p.last)
 	})
 	if !begun {
 		cancel()
@@ -102,13 +127,13 @@ func (c *class) publish(ctx context.Context, spec *odgm.Class) error {
 	return nil
 }
 
-// publishAll publishes changes until the stream ends or ctx is done. It waits for slow links and
-// for the router instead of dropping changes: the changes that it has not read yet are in the logs
-// of the shards.
-func (c *class) publishAll(ctx context.Context, stream *odgm.Stream, to audience) {
+// publishAll publishes changes until the stream ends, ctx is done, or none is left after last is
+// closed. It waits for slow links and for the router instead of dropping changes: the changes that
+// it has not read yet are in the logs of the shards.
+func (c *class) publishAll(ctx context.Context, stream *odgm.Stream, to audience, last <-chan struct{}) {
 	values := &values{c: c, to: to.locality, until: map[string]settlings{}}
-	for {
-		change, err := stream.Next(ctx)
+	for ending := false; ctx.Err() == nil; {
+		change, err := stream.TryNext(ctx)
 		gap := &odgm.Gap{}
 		switch {
 		case errors.As(err, &gap):
@@ -119,6 +144,16 @@ func (c *class) publishAll(ctx context.Context, stream *odgm.Stream, to audience
 				c.e.log.Error("stopped publishing changes", "class", c.name, "error", err)
 			}
 			return
+		case change == nil && ending:
+			return
+		case change == nil:
+			select {
+			case <-stream.Ready():
+			case <-last:
+				ending = true
+			case <-ctx.Done():
+			}
+			continue
 		case len(change.Entries) == 0:
 			continue // the completion of a method, for which OaaS-RS has no event
 		}

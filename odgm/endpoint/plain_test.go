@@ -547,3 +547,53 @@ func counted(t *testing.T, e *Endpoint, operation, code string) uint64 {
 	}
 	return m.GetHistogram().GetSampleCount()
 }
+
+// slowEntries is a grid whose entries can be read once ready is closed.
+type slowEntries struct {
+	Grid
+	ready chan struct{}
+}
+
+func (g slowEntries) Entry(ctx context.Context, t odgm.Target, key string) (object.Entry, object.Meta, error) {
+	select {
+	case <-g.ready:
+	case <-ctx.Done():
+	}
+	return g.Grid.Entry(ctx, t, key)
+}
+
+// What was committed before a stop is still published, as rules on the entries rely on it.
+func TestChangesBeforeAStop(t *testing.T) {
+	r := newRig(t, Config{})
+	slow := slowEntries{r.grid, make(chan struct{})}
+	behind, err := Open(t.Context(), r.session(r.local), slow, Config{Publish: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	seen, err := r.client.DeclareSubscriber(t.Context(), zenoh.MustKeyExpr("example.record/**"), nil, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	r.read("example.record/none/*", nil) // answered after the router knows of the subscriber
+	const n = 200
+	for i := range n {
+		change := object.Change{Puts: []object.Entry{{Key: fmt.Sprint("e", i), Data: []byte("1")}}}
+		if _, err := r.grid.Write(t.Context(), odgm.Target{Class: className, Partition: odgm.AnyPartition, ID: "t1"}, change, odgm.WriteOptions{}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	closed := make(chan error)
+	go func() { closed <- behind.Close(t.Context()) }()
+	until(t, "the endpoint stops", func() bool { return !behind.begin(func() {}) })
+	close(slow.ready)
+	if err := <-closed; err != nil {
+		t.Fatal(err)
+	}
+	for i := range n {
+		select {
+		case <-seen.Handler():
+		case <-time.After(20 * time.Second):
+			t.Fatalf("%d of %d changes are published", i, n)
+		}
+	}
+}
