@@ -95,9 +95,11 @@ func (a Address) Change(payload []byte, measured time.Time) (object.Change, erro
 	return change, nil
 }
 
+// nanoseconds returns a time as entries have it: since 1970, and 0 if it is unknown. Times beyond
+// that range become its ends.
 func nanoseconds(t time.Time) int64 {
 	if t.IsZero() {
 		return 0
 	}
-	return t.UnixNano()
+	return max(1, t.Sub(time.Unix(0, 0)).Nanoseconds())
 }

@@ -58,3 +58,20 @@ func TestChange(t *testing.T) {
 		t.Errorf("the error for NaN does not say what is wrong: %v", err)
 	}
 }
+
+// Times that nanoseconds since 1970 cannot express stay in the past or the future: 0 and below would
+// mean that the value has no time, and is the newest.
+func TestFarTimes(t *testing.T) {
+	for text, past := range map[string]bool{
+		"1970-01-01T00:00:00Z": true, "1969-12-31T23:00:00Z": true, "1601-01-01T00:00:00Z": true,
+		"2600-01-01T00:00:00Z": false, "9999-12-31T00:00:00Z": false,
+	} {
+		c, err := Address{Class: "c", Object: "o"}.Change([]byte(`{"a": 1, "@time": "`+text+`"}`), time.Time{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if at := c.Puts[0].Measured; at <= 0 || at < time.Now().UnixNano() != past {
+			t.Errorf("%s is taken as %d", text, at)
+		}
+	}
+}
