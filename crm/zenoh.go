@@ -3,6 +3,7 @@ package crm
 import (
 	"cmp"
 	"context"
+	"crypto/x509"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -228,8 +229,17 @@ func (r *zenohReconciler) planSource(ctx context.Context, plan *rulesPlan, s *br
 	return err
 }
 
-// resolve returns the address of a destination.
-func (r *zenohReconciler) resolve(ctx context.Context, d *bridge.Destination) (none bridge.Address, err error) {
+// resolve returns the address of a destination. It checks the certificates, as wrong ones would keep
+// the router of all rules from starting.
+func (r *zenohReconciler) resolve(ctx context.Context, d *bridge.Destination) (bridge.Address, error) {
+	at, err := r.addressOf(ctx, d)
+	if at.CACerts != "" && !x509.NewCertPool().AppendCertsFromPEM([]byte(at.CACerts)) {
+		return bridge.Address{}, fmt.Errorf("CACerts %.40q: want certificates in PEM format, which begin with -----BEGIN CERTIFICATE-----", at.CACerts)
+	}
+	return at, err
+}
+
+func (r *zenohReconciler) addressOf(ctx context.Context, d *bridge.Destination) (none bridge.Address, err error) {
 	if d.Ref == nil {
 		return bridge.Address{URL: d.URI, CACerts: d.CACerts}, nil
 	}

@@ -24,6 +24,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/metrics/server"
 
 	"github.com/hpcclab/oaas-go/api/bridge"
+	"github.com/hpcclab/oaas-go/test/authority"
 	"github.com/hpcclab/oaas-go/test/cluster"
 )
 
@@ -200,14 +201,14 @@ func TestZenohSourceAndSink(t *testing.T) {
 // noObjects is a cluster that has nothing but what it is asked for, as long as it is set.
 type noObjects struct {
 	client.Reader
-	url string
+	url, authority string
 }
 
 func (c *noObjects) Get(_ context.Context, _ client.ObjectKey, o client.Object, _ ...client.GetOption) error {
 	if c.url == "" {
 		return errors.New("not found")
 	}
-	address := map[string]any{"url": c.url, "CACerts": "CA of " + c.url}
+	address := map[string]any{"url": c.url, "CACerts": "CA of " + c.url + c.authority}
 	return unstructured.SetNestedMap(o.(*unstructured.Unstructured).Object, address, "status", "address")
 }
 
@@ -217,7 +218,8 @@ func TestZenohAddresses(t *testing.T) {
 	s := &bridge.ZenohSource{ObjectMeta: metav1.ObjectMeta{Name: "a"}, Spec: bridge.ZenohSourceSpec{
 		Key: "a", Sink: bridge.Destination{URI: "http://one"}, Delivery: &bridge.Delivery{DeadLetterSink: broker},
 	}}
-	server := &noObjects{}
+	pem := "\n" + string(authority.New(t).PEM)
+	server := &noObjects{authority: pem}
 	r := &zenohReconciler{server: server}
 	trusted := "" // by the router
 	plan := func(fails bool, wants ...string) {
@@ -250,17 +252,24 @@ func TestZenohAddresses(t *testing.T) {
 	plan(true, `"sink": "http://two"`, `"deadLetterSink": "http://dead"`)
 	s.Spec.Sink = *broker
 	plan(true, `"sink": "http://two"`, `"deadLetterSink": "http://dead"`)
-	if trusted != "CA of http://dead" {
+	if trusted != "CA of http://dead"+pem {
 		t.Errorf("the router trusts %q for the last address", trusted)
 	}
 	server.url, s.Spec.Delivery = "http://three", nil
 	if plan(false, `"sink": "http://three"`); s.Status.DeadLetterSinkURI != "" {
 		t.Errorf("the status is %+v", s.Status)
 	}
-	s.Spec.Delivery, s.Spec.Sink = &bridge.Delivery{DeadLetterSink: broker}, bridge.Destination{URI: "https://four", CACerts: "A"}
-	if plan(false, `"sink": "https://four"`); trusted != "A\nCA of http://three" {
+	s.Spec.Delivery, s.Spec.Sink = &bridge.Delivery{DeadLetterSink: broker}, bridge.Destination{URI: "https://four", CACerts: "A" + pem}
+	if plan(false, `"sink": "https://four"`); trusted != "A"+pem+"\nCA of http://three"+pem {
 		t.Errorf("the router trusts %q", trusted)
 	}
+	// The router does not start without a certificate in K_CA_CERTS, which would stop all rules.
+	s.Spec.Delivery, s.Spec.Sink = nil, bridge.Destination{URI: "https://five", CACerts: "ca.pem"}
+	if plan(true, `"sink": "https://four"`); trusted != "A"+pem {
+		t.Errorf("the router trusts %q", trusted)
+	}
+	server.authority, s.Spec.Sink = "", *broker
+	plan(true, `"sink": "https://four"`)
 	r.settings = Settings{Namespace: "oaas"}
 	if got := r.address("a").URL; got != "http://oaas-rules.oaas.svc.cluster.local/rules/a" {
 		t.Errorf("events go to %s", got)
