@@ -229,8 +229,8 @@ func (r *zenohReconciler) planSource(ctx context.Context, plan *rulesPlan, s *br
 	return err
 }
 
-// resolve returns the address of a destination. It checks the certificates, as wrong ones would keep
-// the router of all rules from starting.
+// resolve returns the address of a destination. It checks the certificates, as wrong ones would
+// keep the router of all rules from starting.
 func (r *zenohReconciler) resolve(ctx context.Context, d *bridge.Destination) (bridge.Address, error) {
 	at, err := r.addressOf(ctx, d)
 	if at.CACerts != "" && !x509.NewCertPool().AppendCertsFromPEM([]byte(at.CACerts)) {

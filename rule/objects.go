@@ -29,8 +29,8 @@ func changeOf(address string, payload []byte) (object.Change, error) {
 	return at.Change(payload, time.Time{})
 }
 
-// write writes entries as a device does that has measured them at the time of the action. The object
-// is made if it does not exist.
+// write writes entries as a device does that has measured them at the time of the action. The
+// object is made if it does not exist.
 func (o objects) write(ctx context.Context, a *Action) error {
 	payload := a.Event.Data
 	at, err := device.Parse(a.Address)

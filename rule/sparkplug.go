@@ -10,8 +10,8 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 )
 
-// sparkplug decodes payloads of Sparkplug B. Nodes tell the names and types of their metrics only at
-// birth, and then send a number or only the name. So it remembers them.
+// sparkplug decodes payloads of Sparkplug B. Nodes tell the names and types of their metrics only
+// at birth, and then send a number or only the name. So it remembers them.
 type sparkplug struct {
 	mu    sync.Mutex
 	nodes map[string]map[metricID]metric // by group and node

@@ -59,8 +59,8 @@ func TestChange(t *testing.T) {
 	}
 }
 
-// Times that nanoseconds since 1970 cannot express stay in the past or the future: 0 and below would
-// mean that the value has no time, and is the newest.
+// Times that nanoseconds since 1970 cannot express stay in the past or the future: 0 and below
+// would mean that the value has no time, and is the newest.
 func TestFarTimes(t *testing.T) {
 	for text, past := range map[string]bool{
 		"1970-01-01T00:00:00Z": true, "1969-12-31T23:00:00Z": true, "1601-01-01T00:00:00Z": true,
