@@ -44,8 +44,9 @@ type Config struct {
 type Authority struct {
 	cfg      Config
 	state    atomic.Pointer[state]
-	verified verified
 	failures failures
+	// The two are apart, as a certificate is public: it must not count when it is sent as a token.
+	verified, certified verified
 
 	mu        sync.Mutex // held while the document changes
 	followers map[*follower]struct{}
@@ -265,14 +266,14 @@ func (a *Authority) Certificate(cert *x509.Certificate) (*Caller, error) {
 		return nil, fault.New(fault.Unauthenticated, "the certificate has no common name, which is the subject")
 	}
 	key, now := sha256.Sum256(cert.Raw), a.cfg.Now()
-	if c := a.verified.get(s, key, now); c != nil && !a.expired(c) {
+	if c := a.certified.get(s, key, now); c != nil && !a.expired(c) {
 		return c, nil
 	}
 	c = &Caller{Subject: cert.Subject.CommonName, Issuer: OfCertificates, Groups: cert.Subject.Organization, Expires: cert.NotAfter}
 	if a.expired(c) { // since the connection began
 		return nil, fault.New(fault.Unauthenticated, "the certificate of %s expired at %s", c, c.Expires.Format(time.RFC3339))
 	}
-	return a.verified.put(s, key, c, now.Add(verifiedTime)), nil
+	return a.certified.put(s, key, c, now.Add(verifiedTime)), nil
 }
 
 func (a *Authority) expired(c *Caller) bool {

@@ -189,6 +189,18 @@ func TestCertificate(t *testing.T) {
 	}
 }
 
+// A certificate is public: only who has its key is its owner, also after the owner has used it.
+func TestCertificateIsNoToken(t *testing.T) {
+	a := protected(t, Document{})
+	cert := &x509.Certificate{Raw: []byte("0\x82 robot"), Subject: pkix.Name{CommonName: "robot"}, NotAfter: time.Now().Add(time.Hour)}
+	if _, err := a.Certificate(cert); err != nil {
+		t.Fatal(err)
+	}
+	if c, err := a.Authenticate(t.Context(), string(cert.Raw)); fault.CodeOf(err) != fault.Unauthenticated {
+		t.Errorf("with the certificate as the password, the caller is %v, %v", c, err)
+	}
+}
+
 // A signature is not checked for each request, but a change of the document counts for the next one.
 func TestVerifiedTokensAreKept(t *testing.T) {
 	counts, now := &signer{}, time.Now()
