@@ -4,9 +4,12 @@ import (
 	"context"
 	"net"
 	"net/netip"
+	"slices"
+	"strings"
 
 	"github.com/hpcclab/oaas-go/api/fault"
 	"github.com/hpcclab/oaas-go/auth"
+	"github.com/hpcclab/oaas-go/broker/keys"
 	"github.com/hpcclab/oaas-go/broker/zenoh/router"
 )
 
@@ -34,12 +37,21 @@ func Users(authority *auth.Authority, key string) func(name string) (*router.Use
 		if caller.Role("") == auth.Operator {
 			return &router.User{Password: password, Follow: follow(authority, caller)}, nil
 		}
-		keys, except := caller.ZenohKeys()
-		if len(keys) == 0 {
+		own, except := caller.ZenohKeys()
+		if len(own) == 0 {
 			return nil, fault.New(fault.Forbidden, "%s may not use Zenoh: this needs the role %s, or the token of a device", caller, auth.Invoker)
 		}
-		return &router.User{Password: password, Rules: rulesFor(caller, keys, except), Private: caller.Device == "", Follow: follow(authority, caller)}, nil
+		return &router.User{
+			Password: password, Rules: rulesFor(caller, own, except), Private: caller.Device == "", Withheld: hasCredential, Follow: follow(authority, caller),
+		}, nil
 	}
+}
+
+// hasCredential reports whether an attachment proves who has sent it. A device that answers on the
+// keys of its object could act as that sender.
+func hasCredential(attachment []byte) bool {
+	beside, _ := keys.DecodeAttachment(attachment) // the grid does not read other attachments either
+	return beside[keys.Authorization] != "" || beside[keys.Chain] != ""
 }
 
 // Refused returns what a router needs to have the audit log record sessions that it does not admit.
@@ -54,16 +66,18 @@ func Refused(record func(context.Context, auth.Event)) func(address string, reas
 }
 
 // rulesFor returns what a session can do with its keys. A device can do everything with them. Others
-// only reach the grid, which knows the rules of the classes, and get no publications, of which it
-// does not.
-func rulesFor(caller *auth.Caller, keys, except []string) []router.Rule {
+// only reach the grid, which knows the rules of the classes, and get neither publications nor the
+// liveliness tokens of devices, of which it does not.
+func rulesFor(caller *auth.Caller, own, except []string) []router.Rule {
 	if caller.Device != "" {
-		return []router.Rule{{Permission: "allow", Messages: router.Messages(), KeyExprs: keys}}
+		return []router.Rule{{Permission: "allow", Messages: router.Messages(), KeyExprs: own}}
 	}
+	ofGrids := slices.DeleteFunc(slices.Clone(own), func(key string) bool { return !strings.HasPrefix(key, "oprc/") })
 	return []router.Rule{
 		{Permission: "deny", Messages: router.Messages(), KeyExprs: except},
-		{Permission: "allow", Flows: []string{"ingress"}, Messages: []string{"put", "delete", "query", "liveliness_query"}, KeyExprs: keys},
-		{Permission: "allow", Flows: []string{"egress"}, Messages: []string{"reply", "liveliness_token", "declare_subscriber", "declare_queryable"}, KeyExprs: keys},
+		{Permission: "allow", Flows: []string{"ingress"}, Messages: []string{"put", "delete", "query", "liveliness_query"}, KeyExprs: own},
+		{Permission: "allow", Flows: []string{"egress"}, Messages: []string{"reply", "declare_subscriber", "declare_queryable"}, KeyExprs: own},
+		{Permission: "allow", Flows: []string{"egress"}, Messages: []string{"liveliness_token"}, KeyExprs: ofGrids},
 	}
 }
 

@@ -56,6 +56,8 @@ type face struct {
 	user            []byte
 	private, relays bool
 	below           atomic.Bool // the neighbour is a router that has dialled this one
+	// withheld is that of the user, or nil.
+	withheld func(attachment []byte) bool
 
 	// The following fields are only used by the goroutine that reads the session.
 	prefixes map[uint16]*prefix // key expressions declared by the neighbour

@@ -357,7 +357,7 @@ func (r *Router) found(f *face, k kind, key keyexpr.KeyExpr, combined bool) (inf
 func (e *entity) seenBy(f *face, k kind) (info wire.QueryableInfo, there bool) {
 	for i := range e.by {
 		d := &e.by[i]
-		if !reaches(d.face, f) || k == tokens && e.echoes(d.face) {
+		if !reaches(d.face, f) || f.private && d.face.limited || k == tokens && e.echoes(d.face) {
 			continue
 		}
 		if info, there = join(info, d.info, there), true; k != queryables {

@@ -105,7 +105,7 @@ func (r *Router) candidates(f *face, key keyexpr.KeyExpr, m *wire.Request) []*fa
 		for i := range e.by {
 			d := &e.by[i]
 			complete := d.info.Complete && includes
-			if (m.Target == wire.AllComplete && !complete) || m.Private && d.face.limited || !reaches(f, d.face) || !d.face.mayGet(ask, key) {
+			if (m.Target == wire.AllComplete && !complete) || !d.face.isAsked(m) || !reaches(f, d.face) || !d.face.mayGet(ask, key) {
 				continue
 			}
 			if complete && m.Target == wire.BestMatching && (best == nil || nearer(d, distance, best)) {

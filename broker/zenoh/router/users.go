@@ -18,8 +18,10 @@ type User struct {
 	// on those of others. All other messages are those of the user.
 	Relays bool
 	// Private keeps what the user publishes and asks from all users with Rules, so that those who get
-	// it decide what these learn of it.
+	// it decide what these learn of it. The user is not told what these declare either.
 	Private bool
+	// Withheld, if not nil, reports whether a query with an attachment is kept from the user.
+	Withheld func(attachment []byte) bool
 	// Follow, if not nil, calls end when the user may not be connected any longer, until forget is
 	// called.
 	Follow func(end func()) (forget func())
@@ -70,6 +72,7 @@ func (l *login) use(f *face, t *transport.Transport) (forget func()) {
 	if f.relays, f.private = l.user.Relays, l.user.Private; !f.relays {
 		f.user = []byte(f.peer.User)
 	}
+	f.withheld = l.user.Withheld
 	if l.user.Rules != nil {
 		f.limited, f.rights = true, &rights{}
 		for _, rule := range l.user.Rules {
@@ -99,6 +102,11 @@ func (f *face) isFor(m *wire.Push) bool {
 		return !f.limited
 	}
 	return !m.Repeats || f.limited || f.kind == upstream || f.below.Load()
+}
+
+// isAsked reports whether the session gets a query for one of its queryables.
+func (f *face) isAsked(m *wire.Request) bool {
+	return (!m.Private || !f.limited) && (f.withheld == nil || !f.withheld(m.Query.Attachment))
 }
 
 // explain tells a limited user why a query has no replies.

@@ -91,6 +91,10 @@ func TestUsers(t *testing.T) {
 	relay.say(putOf("lamp/a", "public"))
 	lamp.hears("put lamp/a public")
 
+	// They do not learn either what the others have declared.
+	guarded.say(interestIn(1, wire.InterestCurrent, wire.InterestSubscribers|wire.InterestQueryables, "lamp/a"))
+	guarded.hears("answer 1: sub 1 **", "answer 1: qabl 2 **", "answer 1: final")
+
 	// Those from whom it is kept get what repeats it, also behind another router.
 	relay.say(sub(1, "lamp/**"))
 	relay.sync()
