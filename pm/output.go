@@ -40,6 +40,9 @@ const outputPing = 15 * time.Second
 // lastWrite is how long a client can take for what is being sent when the manager stops.
 const lastWrite = time.Second
 
+// errLapsed ends the output for a caller whose credential has ended.
+var errLapsed = errors.New("the credential does not hold any longer: it has expired, was revoked, or its rights have changed; begin again")
+
 // functionInPath returns the package of a function. One that does not exist has none.
 func functionInPath(x *exchange) (string, bool, error) {
 	pkg, _, err := x.m.splitFunction(x.r.Context(), x.param("name"))
@@ -81,8 +84,10 @@ func getOutput(x *exchange) error {
 	if o.Package == "" {
 		return fault.New(fault.NotFound, "Function not found: %s", x.param("name"))
 	}
-	ctx, stop := context.WithCancel(x.r.Context())
+	ctx, end := context.WithCancelCause(x.r.Context())
+	stop := func() { end(nil) }
 	defer stop()
+	defer x.m.access.Follow(x.caller, func() { end(errLapsed) })()
 	read, err := x.m.output(ctx, x.environmentParam(), o)
 	if err != nil {
 		return err
@@ -96,7 +101,8 @@ func getOutput(x *exchange) error {
 	return nil
 }
 
-// sendOutput sends lines until they end, the client disconnects, or the manager stops.
+// sendOutput sends lines until they end, the client disconnects, its credential ends, or the manager
+// stops.
 func (x *exchange) sendOutput(ctx context.Context, stop func(), read func(func(control.LogLine) error) error) {
 	var mu sync.Mutex // guards the response
 	response := http.NewResponseController(x.w)
@@ -139,7 +145,10 @@ func (x *exchange) sendOutput(ctx context.Context, stop func(), read func(func(c
 		}
 		return write(text)
 	}
-	if err := read(send); err != nil && ctx.Err() == nil {
+	err := read(send)
+	if errors.Is(context.Cause(ctx), errLapsed) {
+		_ = send(interrupted(errLapsed))
+	} else if err != nil && ctx.Err() == nil {
 		_ = send(interrupted(err)) // the status has been sent; the client may have gone
 	}
 }

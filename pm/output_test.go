@@ -138,3 +138,30 @@ func TestOutputOfNamesakes(t *testing.T) {
 		}
 	}
 }
+
+// TestOutputEndsWithToken checks that nobody follows a function for longer than they may read it.
+func TestOutputEndsWithToken(t *testing.T) {
+	r := protectedRig(t, func(o *Options) { o.Environments = append(o.Environments, printer{place: newPlace("loud")}) })
+	if got := r.as(operatorToken, "POST", "/packages", `{"name":"a","functions":[{"key":"f"}]}`); got.status != http.StatusCreated {
+		t.Fatal(got)
+	}
+	token := r.token(`{"name":"alice","role":"developer"}`)
+	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+	defer cancel()
+	req, err := http.NewRequestWithContext(ctx, "GET", r.url+Prefix+"/functions/a-f/logs?follow=true", nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	req.Header.Set("Authorization", "Bearer "+token)
+	resp, err := http.DefaultClient.Do(req)
+	if err != nil || resp.StatusCode != http.StatusOK {
+		t.Fatal(resp, err)
+	}
+	defer resp.Body.Close()
+	if got := r.as(operatorToken, "DELETE", "/access/tokens/"+strings.Split(token, "_")[1], ""); got.status >= 300 {
+		t.Fatal(got)
+	}
+	if text, err := io.ReadAll(resp.Body); err != nil || !strings.Contains(string(text), "the credential does not hold any longer") {
+		t.Errorf("after the token was revoked: %q, %v", text, err)
+	}
+}
