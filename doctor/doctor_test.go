@@ -25,6 +25,7 @@ import (
 type platform struct {
 	*httptest.Server
 	pull, envs     string
+	access         string // the document that operators read
 	refuse, token  string
 	local, without bool
 	protected      bool // reading needs the token, too
@@ -44,6 +45,8 @@ func servePlatform(t *testing.T) *platform {
 		case r.URL.Path == "/readyz":
 		case r.URL.Path == "/api/v1/envs":
 			fmt.Fprint(w, p.envs)
+		case r.URL.Path == "/api/v1/access" && p.access != "":
+			fmt.Fprint(w, p.access)
 		case r.URL.Path == "/members" && p.local && r.Header.Get("Authorization") == "Bearer "+p.token:
 			fmt.Fprint(w, `[{"name":"1","id":"a","leader":"1"}]`)
 		case r.URL.Path == "/api/v1/local/functions" && p.local:
@@ -123,6 +126,9 @@ func TestWithoutCluster(t *testing.T) {
 		{"protected oaas dev", func(p *platform, d *Doctor) {
 			p.token, d.Token, p.protected, p.local, p.without = "secret", "secret", true, true, true
 		}, []string{"cluster skipped: the platform at", "nodes ok: all 1 run", "registry skipped"}},
+		{"open", func(p *platform, _ *Doctor) { p.access = `{"protected":false}` }, []string{"credentials warning: the platform is open", "→ ask for them, with: oaas auth protect"}},
+		{"open events", func(p *platform, _ *Doctor) { p.access = `{"protected":true,"open_events":true}` }, []string{"credentials warning: events need none", "--open-events=false"}},
+		{"nothing open", func(p *platform, _ *Doctor) { p.access = `{"protected":true}` }, []string{"credentials ok"}},
 		{"a stranger", func(p *platform, _ *Doctor) { p.token, p.protected = "secret", true }, []string{"environments failed", "→ log in with: oaas login", "registry failed"}},
 		{"without a role", func(p *platform, _ *Doctor) { p.refuse, p.refusal = "GET /api/v1/envs", 403 }, []string{"environments failed", "→ log in as an operator, or have one grant you the role"}},
 		{"without its token", func(p *platform, _ *Doctor) { p.token = "secret" }, []string{"registry failed: push to", "401", "→ this Package Manager requires its token"}},

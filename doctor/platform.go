@@ -12,6 +12,7 @@ import (
 	"net"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 	"time"
 )
@@ -31,6 +32,7 @@ func (d *Doctor) platform(ctx context.Context, local bool) {
 	if d.PM == "" {
 		d.say("package manager", Skipped, "it cannot be reached from here", "set its address with: oaas context set NAME --pm URL --gateway URL, or see oaas install --help")
 	} else if d.answers(ctx, "package manager", d.PM, local) {
+		d.credentials(ctx, local)
 		d.environments(ctx)
 		d.registry(ctx)
 	}
@@ -88,6 +90,27 @@ func (d *Doctor) answers(ctx context.Context, name, at string, local bool) bool 
 		d.clock(name+" clock", date)
 	}
 	return true
+}
+
+// credentials says what needs no credential at the moment, which only operators can read. The options
+// of an installation do not tell: operators change it later.
+func (d *Doctor) credentials(ctx context.Context, local bool) {
+	var access struct {
+		Protected  bool `json:"protected"`
+		OpenEvents bool `json:"open_events"`
+	}
+	answer, err := d.fetch(ctx, http.MethodGet, d.PM+"/api/v1/access", nil, d.credential())
+	warned := slices.ContainsFunc(d.checks, func(c Check) bool { return c.Name == "access" && c.State == Warning })
+	switch {
+	case err != nil || json.Unmarshal(answer.body, &access) != nil: // no operator, or an earlier release
+	case access.Protected && access.OpenEvents:
+		d.say("credentials", Warning, "events need none: everybody who reaches the gateway can have the subscriptions of classes called",
+			"if classes get no events from Knative's Brokers, which send no credential, ask for one with: oaas auth protect --open-events=false")
+	case access.Protected:
+		d.say("credentials", OK, "every request needs one", "")
+	case !local && !warned:
+		d.say("credentials", Warning, "the platform is open: everybody who reaches it can read and change all objects", "ask for them, with: oaas auth protect")
+	}
 }
 
 // environments checks where classes can run, and the versions there.

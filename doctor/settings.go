@@ -18,7 +18,7 @@ import (
 // access warns if nobody needs a credential.
 func (d *Doctor) access(o *manifests.Options) {
 	if o.Protected {
-		d.say("access", OK, "everything needs a credential, unless an operator has opened the platform: oaas auth status", "")
+		d.say("access", OK, "it is installed to ask for credentials; what is open at the moment: oaas auth status", "")
 		return
 	}
 	d.say("access", Warning, "everybody who reaches the gateway can read and change all objects, and call all public methods",
