@@ -48,7 +48,11 @@ const (
 	ActionWrite  = "write"
 	ActionDelete = "delete"
 	ActionSend   = "send"   // of an event
-	ActionDeploy = "deploy" // of a package or a deployment, also when it changes or ends
+	ActionCancel = "cancel" // of an asynchronous call
+	ActionReplay = "replay" // of dead letters
+	ActionDrop   = "drop"   // of dead letters
+	ActionDeploy = "deploy" // of a package, a deployment or an image, also when it changes or ends
+	ActionOrder  = "order"  // to a member of a grid
 	ActionGrant  = "grant"  // of a change of the document
 	ActionLogin  = "login"  // of a credential that is missing or does not hold
 	ActionLost   = "lost"   // by the log itself, of events that it could not keep

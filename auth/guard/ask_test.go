@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/hpcclab/oaas-go/api/fault"
 	"github.com/hpcclab/oaas-go/api/opackage"
@@ -98,6 +99,33 @@ func TestAuditOfDeletedEntries(t *testing.T) {
 	}
 	if got := strings.Join(keys, " "); got != "watts online" {
 		t.Errorf("the log names %q", got)
+	}
+}
+
+// TestAuditOfPendingWork checks that the log has those who cancel calls, and who replay or drop dead
+// letters.
+func TestAuditOfPendingWork(t *testing.T) {
+	w := newHouse(t)
+	inv, err := w.InvokeAsync(w.as("alice"), call.Call{Method: "blink", Delay: time.Hour}, at("iot.lamp", "a1"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	var events []string
+	grid := New(w.Grid.inner, Options{Authority: w.authority, Audit: func(ctx context.Context, e auth.Event) {
+		events = append(events, fmt.Sprintln(auth.From(ctx), e.Action, e.Target, e.Method, e.Allowed))
+	}})
+	for _, who := range []string{"bob", "alice"} {
+		_, _ = grid.Cancel(w.as(who), "iot.lamp", odgm.AnyPartition, inv.GetId())
+	}
+	_, _ = grid.Replay(w.as("viewer"), "iot.lamp", 0, nil, true, false)
+	_, _ = grid.Replay(w.as("developer"), "iot.lamp", 0, nil, true, true)
+	const want = `bob cancel iot.lamp/a1 blink false
+alice cancel iot.lamp/a1 blink true
+viewer replay iot.lamp  false
+developer drop iot.lamp  true
+`
+	if got := strings.Join(events, ""); got != want {
+		t.Errorf("events:\n%swant:\n%s", got, want)
 	}
 }
 

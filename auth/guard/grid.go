@@ -349,10 +349,12 @@ func (g *Grid) Cancel(ctx context.Context, class string, partition int, id strin
 			}
 		}
 	}
-	if err != nil {
-		return nil, err
+	var cancelled *record.Invocation
+	if err == nil {
+		cancelled, err = g.inner.Cancel(ctx, class, partition, id)
 	}
-	return g.inner.Cancel(ctx, class, partition, id)
+	g.note(ctx, auth.ActionCancel, odgm.Target{Class: class, ID: inv.GetObject()}, inv.GetMethod(), err)
+	return cancelled, err
 }
 
 // Bulks implements [Inner]. It returns those of which the caller may know.
@@ -526,11 +528,16 @@ func (g *Grid) DeadLetters(ctx context.Context, class string, partition int, aft
 }
 
 // Replay implements [Inner].
-func (g *Grid) Replay(ctx context.Context, class string, partition int, seqs []uint64, all, drop bool) (int, error) {
-	if err := g.may(ctx, operation, class); err != nil {
-		return 0, err
+func (g *Grid) Replay(ctx context.Context, class string, partition int, seqs []uint64, all, drop bool) (n int, err error) {
+	if err = g.may(ctx, operation, class); err == nil {
+		n, err = g.inner.Replay(ctx, class, partition, seqs, all, drop)
 	}
-	return g.inner.Replay(ctx, class, partition, seqs, all, drop)
+	what := auth.ActionReplay
+	if drop {
+		what = auth.ActionDrop
+	}
+	g.note(ctx, what, whole(class), "", err)
+	return n, err
 }
 
 // Stats implements [Inner]. Of classes whose state the caller may not read, it returns the partitions

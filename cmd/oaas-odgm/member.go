@@ -257,30 +257,46 @@ func (s *server) shown(next http.Handler) http.Handler {
 }
 
 // admits lets requests pass on a protected platform that come from this machine, from somebody who has
-// the platform's secret, or from a caller with a role. On an open platform, it admits all.
+// the platform's secret, or from a caller with a role. On an open platform, it admits all. The audit
+// log gets orders and refusals.
 func (s *server) admits(role auth.Role, wants string, next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		from, err := netip.ParseAddrPort(r.RemoteAddr)
-		local := err == nil && from.Addr().Unmap().IsLoopback()
-		if local || parts.Encrypted(r.Context()) || parts.Ordered(s.cfg.Access.Key, r, time.Now()) {
-			next.ServeHTTP(w, r)
-			return
+		caller, err := s.callerOf(r, role, wants)
+		e := auth.Event{Action: auth.ActionOrder, Target: strings.TrimPrefix(r.URL.Path, "/"), Method: r.Method, Allowed: err == nil}
+		if role == auth.Viewer {
+			e.Action = auth.ActionRead
 		}
-		caller, err := s.authority.Authenticate(r.Context(), auth.OfRequest(r))
-		if err == nil && caller.Role("") < role {
-			code := fault.Unauthenticated
-			if caller.Known() {
-				code = fault.Forbidden
-			}
-			err = fault.New(code, "%s the OAAS_ACCESS_KEY of the platform, which oaas grid reads from the cluster, a token with the role %s, "+
-				"or a connection from the member's own machine", wants, role)
-		}
+		ctx := auth.Through(auth.With(r.Context(), caller), "http")
 		if err != nil {
+			e.Reason = err.Error()
+			s.record(ctx, e)
 			backup.Refuse(w, err)
 			return
 		}
+		if e.Action == auth.ActionOrder {
+			s.record(ctx, e)
+		}
 		next.ServeHTTP(w, r)
 	})
+}
+
+// callerOf returns the caller of a request, and an error if admits does not let it pass.
+func (s *server) callerOf(r *http.Request, role auth.Role, wants string) (*auth.Caller, error) {
+	from, err := netip.ParseAddrPort(r.RemoteAddr)
+	local := err == nil && from.Addr().Unmap().IsLoopback()
+	if local || parts.Encrypted(r.Context()) || parts.Ordered(s.cfg.Access.Key, r, time.Now()) {
+		return auth.Platform, nil
+	}
+	caller, err := s.authority.Authenticate(r.Context(), auth.OfRequest(r))
+	if err == nil && caller.Role("") < role {
+		code := fault.Unauthenticated
+		if caller.Known() {
+			code = fault.Forbidden
+		}
+		err = fault.New(code, "%s the OAAS_ACCESS_KEY of the platform, which oaas grid reads from the cluster, a token with the role %s, "+
+			"or a connection from the member's own machine", wants, role)
+	}
+	return caller, err
 }
 
 // orderMember carries out an order. If this member is to stop leading, the answer is 202, as the

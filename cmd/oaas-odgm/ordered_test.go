@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/hpcclab/oaas-go/auth"
+	"github.com/hpcclab/oaas-go/auth/audit"
 	"github.com/hpcclab/oaas-go/auth/parts"
 )
 
@@ -81,6 +82,35 @@ func TestShown(t *testing.T) {
 		s.shown(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})).ServeHTTP(w, r)
 		if w.Code != c.want {
 			t.Errorf("%s: got %d %s, want %d", c.name, w.Code, w.Body, c.want)
+		}
+	}
+}
+
+// TestAuditOfOrders checks that the log has who gives orders to members, and who is refused.
+func TestAuditOfOrders(t *testing.T) {
+	operator, text := auth.NewToken(auth.Token{Name: "ops", Role: auth.Operator}, time.Now())
+	s := &server{cfg: newConfig(), authority: auth.NewAuthority(auth.Config{})}
+	err := s.authority.Set(&auth.Document{Protected: true, Tokens: []auth.Token{operator}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	files := audit.Defaults()
+	files.Dir = t.TempDir()
+	if s.audit, err = audit.Open(files); err != nil {
+		t.Fatal(err)
+	}
+	for _, token := range []string{text, "none"} {
+		r := httptest.NewRequest(http.MethodPost, "/members/m1/drain", nil)
+		r.Header.Set("Authorization", "Bearer "+token)
+		s.ordered(func(http.ResponseWriter, *http.Request) {}).ServeHTTP(httptest.NewRecorder(), r)
+	}
+	s.audit.Stop()
+	log := httptest.NewRecorder()
+	s.audit.ServeHTTP(log, httptest.NewRequest(http.MethodGet, audit.Path, nil))
+	const order = `"action":"order","target":"members/m1/drain","method":"POST",`
+	for _, want := range []string{`"caller":"ops","issuer":"oaas",` + order + `"allowed":true`, order + `"allowed":false`} {
+		if !strings.Contains(log.Body.String(), want) {
+			t.Errorf("the log has %s, want %s", log.Body, want)
 		}
 	}
 }

@@ -21,6 +21,7 @@ func auditRoutes(handle func(method, path string, h http.Handler), key string, m
 			err = pm.Refusal(caller, auth.Operator, "")
 		}
 		if err != nil {
+			log.Record(auth.Through(auth.With(r.Context(), caller), "http"), auth.Event{Action: auth.ActionRead, Target: "audit", Reason: err.Error()})
 			refuse(w, err)
 			return
 		}

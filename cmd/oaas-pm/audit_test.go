@@ -43,6 +43,11 @@ func TestAudit(t *testing.T) {
 	}
 	m.eventually("the event of another part", read, `"caller":"alice","action":"call","target":"shop.Cart/c1"`)
 	m.eventually("the package", read, `"action":"deploy","target":"packages/shop"`)
+	m.eventually("who was refused the log", read, `"action":"read","target":"audit","allowed":false`)
+	if code, got := as(first, "DELETE", "/v2/shop/add/manifests/v1", ""); code != 404 {
+		t.Error(code, got)
+	}
+	m.eventually("the image", read, `"caller":"first-operator","issuer":"oaas","action":"deploy","target":"images/shop/add/manifests/v1"`)
 	if got := read(); strings.Contains(got, "img:1") || strings.Contains(got, "0123456789") {
 		t.Errorf("the log has contents of requests: %s", got)
 	}

@@ -122,7 +122,7 @@ func manage(ctx context.Context, cfg *config, logger *slog.Logger) (err error) {
 	images, err := registry.Open(registry.Config{
 		Dir: filepath.Join(cfg.DataDir, "registry"), MaxBlob: cfg.MaxBlob, InUse: manager.ImageUsers, Logger: logger,
 		Grace: cfg.Grace, Retention: cfg.Retention, OwnOnly: cfg.ownOnly, Reserve: cfg.Reserve, Images: manager.Images, Token: cfg.Token,
-		Protected: func() bool { return !manager.Access().Open() }, Recognize: manager.Recognize,
+		Protected: func() bool { return !manager.Access().Open() }, Recognize: manager.Recognize, Audit: log.Record,
 	})
 	if err != nil {
 		return err

@@ -3,6 +3,7 @@ package registry
 import (
 	"cmp"
 	"crypto/subtle"
+	"errors"
 	"fmt"
 	"net/http"
 	"strings"
@@ -75,6 +76,7 @@ func (x *exchange) admitCaller(path string) error {
 	} else if root {
 		return nil
 	}
+	x.caller = caller
 	role, pkg := auth.Viewer, ""
 	if !Reads(x.r) {
 		role = auth.Developer
@@ -91,6 +93,27 @@ func (x *exchange) admitCaller(path string) error {
 		return refuse(http.StatusForbidden, "DENIED", "this needs the role %s for package %s, which %s does not have", role, cmp.Or(pkg, "*"), caller)
 	}
 	return nil
+}
+
+// record reports to the audit log who changes an image, and who is refused. It leaves out the steps of
+// a push before its manifest, and the request by which each client learns how to log in.
+func (x *exchange) record(err error) {
+	if x.cfg.Audit == nil || !x.protected() {
+		return
+	}
+	path := strings.Trim(strings.TrimPrefix(x.r.URL.Path, "/v2"), "/")
+	e := auth.Event{Action: auth.ActionDeploy, Target: "images/" + path, Method: x.r.Method, Allowed: true}
+	if err != nil {
+		r, known := errors.AsType[*refusal](err)
+		e.Allowed, e.Reason = !known || r.status != http.StatusUnauthorized && r.status != http.StatusForbidden, err.Error()
+	}
+	if Reads(x.r) {
+		e.Action = auth.ActionRead
+	}
+	changes := x.r.Method == http.MethodDelete || x.r.Method == http.MethodPut && strings.Contains(path, "/manifests/")
+	if changes || !e.Allowed && (path != "" || x.r.Header.Get("Authorization") != "") {
+		x.cfg.Audit(auth.Through(auth.With(x.r.Context(), x.caller), "http"), e)
+	}
 }
 
 // scheme returns the scheme of the URL that the client used.

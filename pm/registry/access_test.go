@@ -1,6 +1,8 @@
 package registry
 
 import (
+	"context"
+	"fmt"
 	"net/http"
 	"strings"
 	"testing"
@@ -81,7 +83,11 @@ func TestProtected(t *testing.T) {
 	if err := authority.Set(d); err != nil {
 		t.Fatal(err)
 	}
+	events := make(chan string, 1000)
 	r := newRig(t, t.TempDir(), func(c *Config) {
+		c.Audit = func(ctx context.Context, e auth.Event) {
+			events <- fmt.Sprint(auth.From(ctx), " ", e.Method, " ", e.Target, " ", e.Allowed)
+		}
 		c.Token = "s3cret"
 		c.Protected = func() bool { return !authority.Open() }
 		c.Recognize = func(r *http.Request) (*auth.Caller, error) {
@@ -132,6 +138,21 @@ func TestProtected(t *testing.T) {
 		}
 		if got := r.do(c.method, c.path, "", "Authorization", header); got.status != c.status || got.status == 401 && got.header.Get("WWW-Authenticate") == "" {
 			t.Errorf("%s %s with %q: %d %s, want %d", c.method, c.path, c.token, got.status, got.body, c.status)
+		}
+	}
+	// The log has changes of images and refusals, but no steps of a push or a pull.
+	for _, want := range []string{
+		"shop PUT images/shop/add/manifests/v1 true", "viewer DELETE images/shop/add/manifests/v1 false", "shop DELETE images/shop/add/manifests/v1 true",
+	} {
+		for got := ""; got != want; {
+			select {
+			case got = <-events:
+			case <-time.After(20 * time.Second):
+				t.Fatalf("the log lacks %s", want)
+			}
+			if strings.HasSuffix(got, "true") && (!strings.Contains(got, "/manifests/") || strings.Contains(got, "GET")) {
+				t.Errorf("the log has %s", got)
+			}
 		}
 	}
 }

@@ -64,6 +64,8 @@ type Config struct {
 	// pull, as nodes have no credential.
 	Protected func() bool
 	Recognize func(*http.Request) (*auth.Caller, error)
+	// Audit, if set, is told who stores or deletes an image on a protected platform, and who is refused.
+	Audit func(context.Context, auth.Event)
 	// Logger logs errors whose details are not sent to clients. By default, nothing is logged.
 	Logger *slog.Logger
 }
@@ -109,16 +111,18 @@ var (
 // exchange is one request and its answer.
 type exchange struct {
 	*Registry
-	w    http.ResponseWriter
-	r    *http.Request
-	name string // of the repository
+	w      http.ResponseWriter
+	r      *http.Request
+	name   string       // of the repository
+	caller *auth.Caller // nil unless the platform is protected, and the request needs one
 }
 
 // ServeHTTP implements http.Handler.
 func (r *Registry) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 	w.Header().Set("Docker-Distribution-Api-Version", "registry/2.0")
 	x := &exchange{Registry: r, w: w, r: req}
-	if err := x.serve(); err != nil {
+	err := x.serve()
+	if x.record(err); err != nil {
 		x.fail(err)
 	}
 }
