@@ -92,8 +92,8 @@ func (d *Doctor) answers(ctx context.Context, name, at string, local bool) bool 
 	return true
 }
 
-// credentials says what needs no credential at the moment, which only operators can read. The options
-// of an installation do not tell: operators change it later.
+// credentials says what needs no credential at the moment, which only operators can read. The
+// options of an installation do not tell: operators change it later.
 func (d *Doctor) credentials(ctx context.Context, local bool) {
 	var access struct {
 		Protected  bool `json:"protected"`

@@ -101,8 +101,8 @@ func getOutput(x *exchange) error {
 	return nil
 }
 
-// sendOutput sends lines until they end, the client disconnects, its credential ends, or the manager
-// stops.
+// sendOutput sends lines until they end, the client disconnects, its credential ends, or the
+// manager stops.
 func (x *exchange) sendOutput(ctx context.Context, stop func(), read func(func(control.LogLine) error) error) {
 	var mu sync.Mutex // guards the response
 	response := http.NewResponseController(x.w)

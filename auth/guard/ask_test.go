@@ -102,8 +102,8 @@ func TestAuditOfDeletedEntries(t *testing.T) {
 	}
 }
 
-// TestAuditOfPendingWork checks that the log has those who cancel calls, and who replay or drop dead
-// letters.
+// TestAuditOfPendingWork checks that the log has those who cancel calls, and who replay or drop
+// dead letters.
 func TestAuditOfPendingWork(t *testing.T) {
 	w := newHouse(t)
 	inv, err := w.InvokeAsync(w.as("alice"), call.Call{Method: "blink", Delay: time.Hour}, at("iot.lamp", "a1"))

@@ -45,8 +45,8 @@ func sessionsOfUsers(t *testing.T) map[string]*zenoh.Session {
 	return sessions
 }
 
-// alive returns the liveliness tokens that a session finds. Afterwards, the router knows all that the
-// session has declared.
+// alive returns the liveliness tokens that a session finds. Afterwards, the router knows all that
+// the session has declared.
 func alive(t *testing.T, s *zenoh.Session, key string) (found []string) {
 	t.Helper()
 	replies, err := s.Liveliness().Get(t.Context(), zenoh.MustKeyExpr(key), nil, nil)

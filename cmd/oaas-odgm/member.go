@@ -257,8 +257,8 @@ func (s *server) shown(next http.Handler) http.Handler {
 }
 
 // admits lets requests pass on a protected platform that come from this machine, from somebody who has
-// the platform's secret, or from a caller with a role. On an open platform, it admits all. The audit
-// log gets orders and refusals.
+// the platform's secret, or from a caller with a role. On an open platform, it admits all. The
+// audit log gets orders and refusals.
 func (s *server) admits(role auth.Role, wants string, next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		caller, err := s.callerOf(r, role, wants)

@@ -95,8 +95,8 @@ func (x *exchange) admitCaller(path string) error {
 	return nil
 }
 
-// record reports to the audit log who changes an image, and who is refused. It leaves out the steps of
-// a push before its manifest, and the request by which each client learns how to log in.
+// record reports to the audit log who changes an image, and who is refused. It leaves out the steps
+// of a push before its manifest, and the request by which each client learns how to log in.
 func (x *exchange) record(err error) {
 	if x.cfg.Audit == nil || !x.protected() {
 		return

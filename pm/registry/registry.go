@@ -64,7 +64,8 @@ type Config struct {
 	// pull, as nodes have no credential.
 	Protected func() bool
 	Recognize func(*http.Request) (*auth.Caller, error)
-	// Audit, if set, is told who stores or deletes an image on a protected platform, and who is refused.
+	// Audit, if set, is told who stores or deletes an image on a protected platform, and who is
+	// refused.
 	Audit func(context.Context, auth.Event)
 	// Logger logs errors whose details are not sent to clients. By default, nothing is logged.
 	Logger *slog.Logger
