@@ -199,7 +199,7 @@ func (g *Grid) assemble() (err error) {
 		return err
 	}
 	g.boxes = mailbox.New(mailbox.Config{LimitOf: g.mailboxLimit, Local: g.holds, Registerer: g.cfg.Registerer})
-	g.executor = invoke.New(invoke.Config{Boxes: g.boxes, Logger: g.log, Registerer: g.cfg.Registerer, MaxReply: g.cfg.MaxReply, Secret: g.cfg.ChainSecret, Now: g.cfg.Now, CheckTimer: g.refuseTimer})
+	g.executor = invoke.New(invoke.Config{Boxes: g.boxes, Logger: g.log, Registerer: g.cfg.Registerer, MaxReply: g.cfg.MaxReply, Secret: g.cfg.ChainSecret, Now: g.cfg.Now, CheckTimer: g.refuseTimer, Filter: g.filter})
 	return nil
 }
 

@@ -290,6 +290,15 @@ func (c *filterCache) get(where string, entries []*record.EntryType) (*condition
 // Filter compiles a condition for objects of the class, as queries do.
 func (c *Class) Filter(where string) (*condition.Filter, error) { return filters.get(where, c.Entries) }
 
+// filter is [Class.Filter] for a deployed class.
+func (g *Grid) filter(class, where string) (*condition.Filter, error) {
+	c, err := g.class(class)
+	if err != nil {
+		return nil, err
+	}
+	return c.spec.Load().Filter(where)
+}
+
 // Rule compiles a rule for access to objects of the class.
 func (c *Class) Rule(text string) (*condition.Rule, error) {
 	return condition.CompileRule(text, typesOf(c.Entries))

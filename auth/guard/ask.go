@@ -7,6 +7,7 @@ import (
 	"github.com/hpcclab/oaas-go/api/fault"
 	"github.com/hpcclab/oaas-go/auth"
 	"github.com/hpcclab/oaas-go/odgm"
+	"github.com/hpcclab/oaas-go/odgm/condition"
 )
 
 // Question is whether somebody may do something.
@@ -104,7 +105,7 @@ func (g *Grid) decide(ctx context.Context, needed []right, t odgm.Target, all bo
 			answer.Reason += " for each object"
 			continue
 		}
-		if answer.Allowed, err = r.MatchesObject(asSeen(&o)); err != nil || !answer.Allowed {
+		if answer.Allowed, err = r.MatchesObject(condition.ObjectOf(&o)); err != nil || !answer.Allowed {
 			return answer, err
 		}
 	}

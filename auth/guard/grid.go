@@ -3,9 +3,7 @@ package guard
 import (
 	"context"
 	"slices"
-	"strconv"
 	"strings"
-	"time"
 
 	"github.com/hpcclab/oaas-go/api/fault"
 	"github.com/hpcclab/oaas-go/api/function"
@@ -125,7 +123,7 @@ func (g *Grid) change(
 				o.State = append(o.State, object.Entry{Key: strings.ToLower(put.Key), Data: put.Data})
 			}
 		}
-		seen := asSeen(&o)
+		seen := condition.ObjectOf(&o)
 		for _, r := range needed {
 			has, err := r.MatchesObject(seen)
 			if err == nil && !has {
@@ -183,12 +181,22 @@ func (g *Grid) mayTrigger(ctx context.Context, triggers *oprc.ObjectEvent) error
 // mayCall returns an error if the caller may not call a method of an object, or a stateless
 // function if t has no id.
 func (g *Grid) mayCall(ctx context.Context, t odgm.Target, method string) error {
+	_, err := g.toCall(ctx, t, method)
+	return err
+}
+
+// toCall is like mayCall, and returns the rule for [call.Call].
+func (g *Grid) toCall(ctx context.Context, t odgm.Target, method string) (rule string, err error) {
 	t = g.called(t, method)
 	mine, err := g.rights(ctx, invocation, t)
 	if err != nil {
-		return err
+		return "", err
 	}
-	return g.holds(ctx, mine.called(method), func() string { return "call " + method + " of " + nameOf(t) }, t)
+	to := mine.called(method)
+	if to.depends() && t.ID != "" {
+		rule = to.Filter.String()
+	}
+	return rule, g.holds(ctx, to, func() string { return "call " + method + " of " + nameOf(t) }, t)
 }
 
 // called returns what a call reaches: a stateless function is called without the object that its
@@ -214,29 +222,9 @@ func (g *Grid) Delete(ctx context.Context, t odgm.Target, expect object.Expect, 
 	return done, err
 }
 
-// Revert implements [Inner].
-func (g *Grid) Revert(ctx context.Context, t odgm.Target, at object.Moment, sel object.Selector, expect object.Expect, opt odgm.WriteOptions) (odgm.Written, error) {
-	opt.Client = clientOf(ctx)
-	mine, err := g.rights(ctx, write, t)
-	var done odgm.Written
-	if err == nil {
-		var keys []string
-		for key := range mine.entries {
-			if selects(sel, key) {
-				keys = append(keys, key)
-			}
-		}
-		done, err = g.change(ctx, t, mine.toWrite(keys), nil, expect, func(expect object.Expect) (odgm.Written, error) {
-			return g.inner.Revert(ctx, t, at, sel, expect, opt)
-		})
-	}
-	g.note(ctx, auth.ActionWrite, t, "", err)
-	return done, err
-}
-
 // Invoke implements [Inner].
-func (g *Grid) Invoke(ctx context.Context, c call.Call, t odgm.Target) (call.Answer, error) {
-	err := g.mayCall(ctx, t, c.Method)
+func (g *Grid) Invoke(ctx context.Context, c call.Call, t odgm.Target) (_ call.Answer, err error) {
+	c.Rule, err = g.toCall(ctx, t, c.Method)
 	if g.note(ctx, auth.ActionCall, t, c.Method, err); err != nil {
 		return call.Answer{}, err
 	}
@@ -249,9 +237,9 @@ func (g *Grid) Invoke(ctx context.Context, c call.Call, t odgm.Target) (call.Ans
 func (g *Grid) InvokeAsync(ctx context.Context, c call.Call, t odgm.Target) (*record.Invocation, error) {
 	var err error
 	if c.Bulk == nil {
-		err = g.mayCall(ctx, t, c.Method)
+		c.Rule, err = g.toCall(ctx, t, c.Method)
 	} else {
-		c.Bulk, err = g.toCall(ctx, t, c.Method, *c.Bulk)
+		c.Bulk, c.Rule, err = g.toCallAll(ctx, t, c.Method, *c.Bulk)
 	}
 	if g.note(ctx, auth.ActionCall, t, c.Method, err); err != nil {
 		return nil, err
@@ -260,119 +248,25 @@ func (g *Grid) InvokeAsync(ctx context.Context, c call.Call, t odgm.Target) (*re
 	return g.inner.InvokeAsync(ctx, c, t)
 }
 
-// toCall returns a bulk call whose condition selects only objects that the caller may call.
-func (g *Grid) toCall(ctx context.Context, t odgm.Target, method string, bulk call.Bulk) (*call.Bulk, error) {
+// toCallAll returns a bulk call whose condition selects only objects that the caller may call, and
+// the rule of its calls.
+func (g *Grid) toCallAll(ctx context.Context, t odgm.Target, method string, bulk call.Bulk) (_ *call.Bulk, rule string, err error) {
 	mine, err := g.toRead(ctx, whole(t.Class))
 	if err != nil {
-		return nil, err
+		return nil, "", err
 	}
 	to := mine.called(method)
 	if to.Filter == condition.Never {
-		return nil, refusal(auth.From(ctx), invocation, t, to.String())
+		return nil, "", refusal(auth.From(ctx), invocation, t, to.String())
 	}
 	if strings.TrimSpace(bulk.Where) == "" || mine.whole && !to.depends() {
-		return &bulk, nil
+		return &bulk, "", nil
 	}
 	if bulk.Where, err = g.restrict(ctx, mine, t.Class, bulk.Where, nil); err == nil && to.depends() {
-		bulk.Where = joined([]string{to.Filter.String()}, bulk.Where)
+		rule = to.Filter.String()
+		bulk.Where = joined([]string{rule}, bulk.Where)
 	}
-	return &bulk, err
-}
-
-// Invocation implements [Inner]: a result is for those who may call the method.
-func (g *Grid) Invocation(ctx context.Context, class string, partition int, id string, wait bool) (*record.Invocation, error) {
-	if _, err := g.mayHave(ctx, class, partition, id); err != nil {
-		return nil, err
-	}
-	return g.inner.Invocation(ctx, class, partition, id, wait)
-}
-
-// mayHave returns an asynchronous call, or an error if the caller may not have its result. On an open
-// platform, it returns nil.
-func (g *Grid) mayHave(ctx context.Context, class string, partition int, id string) (*record.Invocation, error) {
-	if g.authority.Open() {
-		return nil, nil
-	}
-	if err := g.mayAsk(ctx, class); err != nil {
-		return nil, err
-	}
-	inv, err := g.inner.Invocation(ctx, class, partition, id, false)
-	if err != nil {
-		return nil, err
-	}
-	return inv, g.mayHaveOf(ctx, class, partition, inv)
-}
-
-// mayAsk returns an error if the caller may not have the result of any call of a class.
-func (g *Grid) mayAsk(ctx context.Context, class string) error {
-	if c := auth.From(ctx); !g.authority.Open() && !c.Known() && c.Role(packageOf(class)) == auth.None {
-		return refusal(c, invocation, whole(class), "")
-	}
-	return nil
-}
-
-func (g *Grid) mayHaveOf(ctx context.Context, class string, partition int, inv *record.Invocation) error {
-	if inv.GetBulk() != nil {
-		mine, err := g.rights(ctx, invocation, whole(class))
-		if err == nil && !mine.called(inv.GetMethod()).limits(inv) {
-			err = g.may(ctx, read, class)
-		}
-		return err
-	}
-	return g.mayCall(ctx, calledBy(inv, class, partition), inv.GetMethod())
-}
-
-// calledBy returns the object of an asynchronous call.
-func calledBy(inv *record.Invocation, class string, partition int) odgm.Target {
-	if partition == odgm.AnyPartition { // the id begins with it
-		text, _, _ := strings.Cut(inv.GetId(), ".")
-		if number, err := strconv.Atoi(text); err == nil {
-			partition = number
-		}
-	}
-	return odgm.Target{Class: class, Partition: partition, ID: inv.GetObject()}
-}
-
-// limits reports whether toCall has limited a bulk call to the objects of the right.
-func (r right) limits(inv *record.Invocation) bool {
-	return r.depends() && strings.HasPrefix(inv.GetBulk().GetWhere(), "("+r.Filter.String()+"\n) && (")
-}
-
-// Cancel implements [Inner]. To cancel a bulk call takes the right to make all of its calls.
-func (g *Grid) Cancel(ctx context.Context, class string, partition int, id string) (*record.Invocation, error) {
-	inv, err := g.mayHave(ctx, class, partition, id)
-	if err == nil && inv.GetBulk() != nil {
-		var mine *rights
-		if mine, err = g.rights(ctx, invocation, whole(class)); err == nil {
-			if to := mine.called(inv.GetMethod()); to.Filter != condition.Always && !to.limits(inv) {
-				err = refusal(auth.From(ctx), invocation, whole(class), to.String())
-			}
-		}
-	}
-	var cancelled *record.Invocation
-	if err == nil {
-		cancelled, err = g.inner.Cancel(ctx, class, partition, id)
-	}
-	g.note(ctx, auth.ActionCancel, odgm.Target{Class: class, ID: inv.GetObject()}, inv.GetMethod(), err)
-	return cancelled, err
-}
-
-// Bulks implements [Inner]. It returns those of which the caller may know.
-func (g *Grid) Bulks(ctx context.Context, class string) ([]*record.Invocation, error) {
-	if _, err := g.rights(ctx, invocation, whole(class)); err != nil {
-		return nil, err
-	}
-	all, err := g.inner.Bulks(ctx, class)
-	return g.mine(ctx, whole(class), all), err
-}
-
-// BulkCalls implements [Inner]. It returns those of which the caller may know.
-func (g *Grid) BulkCalls(ctx context.Context, class, bulk string, state record.InvocationState, cursor string, limit int) ([]*record.Invocation, string, error) {
-	if _, err := g.mayHave(ctx, class, odgm.AnyPartition, bulk); err != nil {
-		return nil, "", err
-	}
-	calls, next, err := g.inner.BulkCalls(ctx, class, bulk, state, cursor, limit)
-	return g.mine(ctx, whole(class), calls), next, err
+	return &bulk, rule, err
 }
 
 // CallStats implements [Inner].
@@ -381,51 +275,6 @@ func (g *Grid) CallStats(ctx context.Context, class string) ([]call.Stats, error
 		return nil, err
 	}
 	return g.inner.CallStats(ctx, class)
-}
-
-// mine returns the asynchronous calls of which the caller may know: those whose results it may have,
-// if it has made them itself or may read their objects. They are those of an object, a partition or a
-// class.
-func (g *Grid) mine(ctx context.Context, of odgm.Target, calls []*record.Invocation) []*record.Invocation {
-	if g.authority.Open() {
-		return calls
-	}
-	type about struct {
-		object odgm.Target
-		method string
-	}
-	c, judged := auth.From(ctx), map[about]struct{ has, reads bool }{}
-	return slices.DeleteFunc(calls, func(inv *record.Invocation) bool {
-		if inv.GetBulk() != nil {
-			return g.mayHaveOf(ctx, of.Class, odgm.AnyPartition, inv) != nil
-		}
-		t := odgm.Target{Class: of.Class, Partition: of.Partition, ID: inv.GetObject()}
-		if of.ID == "" && inv.GetUnique() { // an id that the caller has chosen does not tell the partition
-			t = calledBy(inv, of.Class, of.Partition)
-		}
-		may, known := judged[about{t, inv.GetMethod()}]
-		if !known {
-			may.has, may.reads = g.mayCall(ctx, t, inv.GetMethod()) == nil, g.mayRead(ctx, t)
-			judged[about{t, inv.GetMethod()}] = may
-		}
-		own := c.Known() && inv.GetSubject() == c.Subject && inv.GetIssuer() == c.Issuer
-		return !may.has || !may.reads && !own
-	})
-}
-
-// mayRead reports whether the caller may read an object or, without one, what it says of the class.
-func (g *Grid) mayRead(ctx context.Context, t odgm.Target) bool {
-	mine, err := g.rights(ctx, read, t)
-	return err == nil && g.holds(ctx, mine.read, func() string { return "" }, t) == nil
-}
-
-// PendingCalls implements [Inner].
-func (g *Grid) PendingCalls(ctx context.Context, t odgm.Target, cursor string, limit int) ([]*record.Invocation, string, error) {
-	if err := g.mayAsk(ctx, t.Class); err != nil {
-		return nil, "", err
-	}
-	calls, next, err := g.inner.PendingCalls(ctx, t, cursor, limit)
-	return g.mine(ctx, t, calls), next, err
 }
 
 // Timers implements [Inner].
@@ -461,50 +310,6 @@ func (g *Grid) SetTimer(ctx context.Context, t odgm.Target, timer function.Timer
 		return nil, false, err
 	}
 	return g.inner.SetTimer(ctx, t, timer, opt)
-}
-
-// Past implements [Inner]. Who may read an object now may read what it was; the same holds for the
-// following methods.
-func (g *Grid) Past(ctx context.Context, t odgm.Target, at object.Moment, sel object.Selector) (object.Object, object.Ref, error) {
-	var o object.Object
-	var ref object.Ref
-	var failed error
-	seen, err := g.look(ctx, t, func() { o, ref, failed = g.inner.Past(ctx, t, at, sel) })
-	if err != nil {
-		return object.Object{}, object.Ref{}, err
-	}
-	o.State = slices.DeleteFunc(o.State, func(e object.Entry) bool { return seen.hidden[e.Key] })
-	return o, ref, failed
-}
-
-// History implements [Inner].
-func (g *Grid) History(ctx context.Context, t odgm.Target, page object.HistoryPage) (changes []*record.Change, next int64, err error) {
-	var failed error
-	seen, err := g.look(ctx, t, func() { changes, next, failed = g.inner.History(ctx, t, page) })
-	switch {
-	case err != nil:
-		return nil, 0, err
-	case len(seen.hidden) == 0:
-		return changes, next, failed
-	}
-	return slices.DeleteFunc(changes, func(c *record.Change) bool {
-		c.Entries = slices.DeleteFunc(c.Entries, func(e *record.EntryChange) bool { return seen.hidden[e.GetKey()] })
-		return len(c.Entries) == 0 && c.Method == nil
-	}), next, failed
-}
-
-// Series implements [Inner].
-func (g *Grid) Series(ctx context.Context, t odgm.Target, key string, since int64, interval time.Duration) (object.Series, error) {
-	var series object.Series
-	var failed error
-	seen, err := g.look(ctx, t, func() { series, failed = g.inner.Series(ctx, t, key, since, interval) })
-	if err == nil && seen.hidden[strings.ToLower(key)] {
-		err = g.noEntry(t, key)
-	}
-	if err != nil {
-		return object.Series{}, err
-	}
-	return series, failed
 }
 
 // Dispatch implements [Inner]. Without a class, an event can reach the classes of all packages.

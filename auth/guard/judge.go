@@ -145,7 +145,7 @@ func (j *judge) holds(ctx context.Context, r right, what func() string, t odgm.T
 		if err != nil {
 			return err
 		}
-		if has, err := r.MatchesObject(asSeen(&o)); has || err != nil {
+		if has, err := r.MatchesObject(condition.ObjectOf(&o)); has || err != nil {
 			return err
 		}
 	}

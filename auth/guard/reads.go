@@ -52,7 +52,7 @@ func (r reads) Get(ctx context.Context, t odgm.Target, sel object.Selector) (obj
 	if mine.whole {
 		return r.from.Get(ctx, t, sel)
 	}
-	o, ref, err := r.from.Get(ctx, t, both(sel, mine.judged))
+	o, ref, err := r.from.Get(ctx, t, sel.With(mine.judged))
 	if err != nil {
 		return object.Object{}, ref, err
 	}
@@ -73,7 +73,7 @@ func (r *rights) trim(o *object.Object, sel object.Selector) (visible bool, err 
 	if err != nil || !seen.object {
 		return false, err
 	}
-	gone := func(e object.Entry) bool { return seen.hidden[e.Key] || !selects(sel, e.Key) }
+	gone := func(e object.Entry) bool { return seen.hidden[e.Key] || !sel.Selects(e.Key) }
 	if slices.ContainsFunc(o.State, gone) {
 		o.State = slices.DeleteFunc(slices.Clone(o.State), gone)
 	}
@@ -95,20 +95,6 @@ func (j *judge) noEntry(t odgm.Target, key string) error {
 		return err
 	}
 	return fault.New(fault.NoEntry, "object %s has no entry %q", ref, key)
-}
-
-// both returns the selector of what one of two selects.
-func both(a, b object.Selector) object.Selector {
-	if a.All || b.All {
-		return object.Everything
-	}
-	return object.Selector{
-		Prefixes: append(slices.Clip(a.Prefixes), b.Prefixes...), Keys: append(slices.Clip(a.Keys), b.Keys...),
-	}
-}
-
-func selects(sel object.Selector, key string) bool {
-	return sel.All || slices.Contains(sel.Keys, key) || slices.ContainsFunc(sel.Prefixes, func(prefix string) bool { return strings.HasPrefix(key, prefix) })
 }
 
 // look calls get, which reads something of an object, and returns what the caller sees of that. Its

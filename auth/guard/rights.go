@@ -70,6 +70,13 @@ func (r right) String() string {
 // depends reports whether the right is to some objects only.
 func (r right) depends() bool { return r.Filter != condition.Always && r.Filter != condition.Never }
 
+// byEntries reports whether the entries of an object decide about the right, so that it does not
+// extend to another object that has had the same id.
+func (r right) byEntries() bool {
+	keys, all := r.Keys()
+	return all || len(keys) > 0
+}
+
 // rights are those of a caller to the objects of a class.
 type rights struct {
 	rules *rules
@@ -201,15 +208,25 @@ func needs(list ...right) (sel object.Selector) {
 type sight struct {
 	object bool
 	hidden map[string]bool // entries
+	// former and begun are those of [object.Meta] if the caller sees nothing of the deleted object
+	// that had the id before, else 0.
+	former uint64
+	begun  int64
 }
+
+// ofFormer reports whether a version is one of a former object, which the caller does not see.
+func (s sight) ofFormer(version uint64) bool { return s.former > 0 && version <= s.former }
 
 // sightOf returns what the caller sees of an object, which has the entries that decide.
 func (r *rights) sightOf(o *object.Object) (sight, error) {
-	seen := asSeen(o)
+	seen := condition.ObjectOf(o)
 	readable, err := r.read.MatchesObject(seen)
 	out := sight{object: readable}
 	if !readable || err != nil {
 		return out, err
+	}
+	if r.judged.All || len(r.judged.Keys) > 0 {
+		out.former, out.begun = o.Former, o.Begun
 	}
 	for key, e := range r.entries {
 		visible, err := e.read.MatchesObject(seen)
@@ -224,16 +241,4 @@ func (r *rights) sightOf(o *object.Object) (sight, error) {
 		}
 	}
 	return out, nil
-}
-
-// asSeen returns an object as filters read it.
-func asSeen(o *object.Object) *condition.Object {
-	return condition.NewObject(o.ID, o.Version, func(key string) ([]byte, bool) {
-		for i := range o.State { // there are few, and each is read once
-			if o.State[i].Key == key {
-				return o.State[i].Data, true
-			}
-		}
-		return nil, false
-	})
 }

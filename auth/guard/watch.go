@@ -177,6 +177,7 @@ func (w *watcher) see(ctx context.Context, c *odgm.Change) (*odgm.Change, error)
 		switch {
 		case err != nil:
 			return nil, err
+		case o != nil && o.Former > 0 && c.Version <= o.Former && there: // like a deleted one
 		case o != nil:
 			if seen, err = w.mine.sightOf(o); err != nil {
 				return nil, err
@@ -203,7 +204,7 @@ func (w *watcher) see(ctx context.Context, c *odgm.Change) (*odgm.Change, error)
 func (w *watcher) decides(c *odgm.Change) bool {
 	sel := w.mine.judged
 	return w.mine.byVersion || c.Match != "" && len(w.mine.entries) > 0 || slices.ContainsFunc(c.Entries, func(e stream.EntryChange) bool {
-		return e.Action != stream.Updated || selects(sel, e.Key)
+		return e.Action != stream.Updated || sel.Selects(e.Key)
 	})
 }
 
@@ -216,6 +217,9 @@ func (w *watcher) visible(c *odgm.Change, seen sight) (*odgm.Change, error) {
 		if !seen.hidden[e.Key] {
 			out.Entries = append(out.Entries, e)
 		}
+	}
+	if seen.ofFormer(c.Version) {
+		out.Entries, out.Method = nil, nil
 	}
 	if len(out.Entries) == 0 && out.Method == nil && out.Match != stream.Enter {
 		return nil, nil

@@ -33,6 +33,14 @@ type world struct {
 	mu    sync.Mutex
 	chain string // that a method of a lamp received last
 	by    string // the client that called it, and its issuer
+
+	claims sync.RWMutex // locked while the method claim must not answer
+}
+
+// holdClaims keeps the method claim, which makes its client the owner, from answering.
+func (w *world) holdClaims() (release func()) {
+	w.claims.Lock()
+	return w.claims.Unlock
 }
 
 var secret = []byte("of the chains")
@@ -56,8 +64,14 @@ func newWorld(t testing.TB, change ...func(*odgm.Class)) *world {
 		w.chain = r.Header.Get(function.HeaderChain)
 		w.by = strings.TrimSpace(r.Header.Get(function.HeaderCaller) + " " + r.Header.Get(function.HeaderCallerIssuer))
 		w.mu.Unlock()
+		reply := &function.Reply{Payload: c.Payload}
+		if c.Method == "claim" {
+			w.claims.RLock()
+			defer w.claims.RUnlock()
+			reply.Set = []function.Entry{{Key: "owner", Value: function.Value{Data: []byte(r.Header.Get(function.HeaderCaller))}}}
+		}
 		rw.Header().Set("Content-Type", form.ReplyType())
-		_, _ = rw.Write(function.EncodeReply(form, &function.Reply{Payload: c.Payload}))
+		_, _ = rw.Write(function.EncodeReply(form, reply))
 	}))
 	t.Cleanup(functions.Close)
 	var err error

@@ -63,6 +63,9 @@ type Call struct {
 	// Subject and Issuer are what the client has proved to be, for the function. They have the values
 	// that the rules of classes see.
 	Subject, Issuer string
+	// Rule is a condition of a query that the object has to meet when the method begins, because the
+	// caller has a right to such objects only; empty for none.
+	Rule string
 }
 
 // Bulk describes an asynchronous call that calls a method of many objects.

@@ -17,6 +17,7 @@ import (
 	"github.com/google/cel-go/interpreter"
 
 	"github.com/hpcclab/oaas-go/api/fault"
+	"github.com/hpcclab/oaas-go/odgm/object"
 )
 
 // Filter is a compiled expression over the state of one object, as in temperature > 30 && online.
@@ -172,6 +173,18 @@ type Object struct {
 // NewObject returns an object whose entries are read with entry.
 func NewObject(id string, version uint64, entry func(key string) (data []byte, found bool)) *Object {
 	return &Object{id: id, version: version, entry: entry, read: map[string]ref.Val{}}
+}
+
+// ObjectOf returns an object whose entries have been read.
+func ObjectOf(o *object.Object) *Object {
+	return NewObject(o.ID, o.Version, func(key string) ([]byte, bool) {
+		for i := range o.State { // there are few, and each is read once
+			if o.State[i].Key == key {
+				return o.State[i].Data, true
+			}
+		}
+		return nil, false
+	})
 }
 
 // Parse parses an entry, which otherwise the first filter does that reads it.

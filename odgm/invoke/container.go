@@ -36,6 +36,11 @@ func (r *running) onContainer(ctx context.Context) (call.Answer, error) {
 			return answer, err
 		}
 	}
+	if r.call.Rule != "" { // without a turn, the object can still change afterwards
+		if _, err := r.read(ctx, object.Selector{}); err != nil && fault.CodeOf(err) != fault.NoObject {
+			return call.Answer{}, err
+		}
+	}
 	answer, err := retry(ctx, r, r.askContainer)
 	if err != nil {
 		return call.Answer{}, err

@@ -25,6 +25,7 @@ import (
 	"github.com/hpcclab/oaas-go/api/fault"
 	"github.com/hpcclab/oaas-go/api/oprc"
 	"github.com/hpcclab/oaas-go/odgm/call"
+	"github.com/hpcclab/oaas-go/odgm/condition"
 	"github.com/hpcclab/oaas-go/odgm/container"
 	"github.com/hpcclab/oaas-go/odgm/mailbox"
 	"github.com/hpcclab/oaas-go/odgm/object"
@@ -67,6 +68,9 @@ type Config struct {
 	// CheckTimer returns an error if a timer cannot call a method of a class; nil means that all
 	// can be called.
 	CheckTimer func(class, method string) error
+	// Filter compiles the rule of a call for the objects of a class; nil means that their entries
+	// have no types.
+	Filter func(class, rule string) (*condition.Filter, error)
 	// Now is the clock; nil means time.Now.
 	Now func() time.Time
 	// NewID returns a new id for a call, which must be unique and hard to guess; nil means NewID of
@@ -103,6 +107,9 @@ func New(cfg Config) *Executor {
 	}
 	if cfg.CheckTimer == nil {
 		cfg.CheckTimer = func(string, string) error { return nil }
+	}
+	if cfg.Filter == nil {
+		cfg.Filter = func(_, rule string) (*condition.Filter, error) { return condition.CompileFilter(rule, nil) }
 	}
 	if cfg.Now == nil {
 		cfg.Now = time.Now

@@ -107,7 +107,7 @@ func Fingerprint(method, contentType string, payload []byte) uint64 {
 // attempt reads the state, calls the function and checks its reply.
 func (r *running) attempt(ctx context.Context, number int) (outcome, error) {
 	c := &r.call
-	obj, err := r.shard.Object(ctx, c.Ref.ID, r.method.State)
+	obj, err := r.read(ctx, r.method.State)
 	exists := err == nil
 	if err != nil && (fault.CodeOf(err) != fault.NoObject || c.Group != "") { // a bulk call creates nothing
 		return outcome{}, err

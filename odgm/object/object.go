@@ -60,6 +60,10 @@ type Meta struct {
 	Life uint32
 	// Expires is when the object expires in Unix nanoseconds, or 0.
 	Expires int64
+	// Former is the last version of a deleted object with the same id, and Begun the time at which
+	// this one has followed it. Both are 0 if the shard knows nothing of such an object.
+	Former uint64
+	Begun  int64
 }
 
 // Object is an object with its triggers, which may be nil, and the requested entries in ascending

@@ -148,7 +148,10 @@ type Meta struct {
 	Expires int64 `protobuf:"varint,32,opt,name=expires,proto3" json:"expires,omitempty"`
 	// The version with which it was known that nobody wishes a value of the device. At another version
 	// that is not known.
-	Wishless      uint64 `protobuf:"varint,33,opt,name=wishless,proto3" json:"wishless,omitempty"`
+	Wishless uint64 `protobuf:"varint,33,opt,name=wishless,proto3" json:"wishless,omitempty"`
+	// As in object.Meta.
+	Former        uint64 `protobuf:"varint,34,opt,name=former,proto3" json:"former,omitempty"`
+	Begun         int64  `protobuf:"varint,35,opt,name=begun,proto3" json:"begun,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -228,6 +231,20 @@ func (x *Meta) GetExpires() int64 {
 func (x *Meta) GetWishless() uint64 {
 	if x != nil {
 		return x.Wishless
+	}
+	return 0
+}
+
+func (x *Meta) GetFormer() uint64 {
+	if x != nil {
+		return x.Former
+	}
+	return 0
+}
+
+func (x *Meta) GetBegun() int64 {
+	if x != nil {
+		return x.Begun
 	}
 	return 0
 }
@@ -1428,6 +1445,7 @@ type Invocation struct {
 	// As in call.Call.
 	Subject string `protobuf:"bytes,28,opt,name=subject,proto3" json:"subject,omitempty"`
 	Issuer  string `protobuf:"bytes,29,opt,name=issuer,proto3" json:"issuer,omitempty"`
+	Rule    string `protobuf:"bytes,40,opt,name=rule,proto3" json:"rule,omitempty"`
 	// Set if a device runs the method: the entry from which it gets the call, and the time in
 	// nanoseconds that it has for the answer.
 	Entry    string `protobuf:"bytes,70,opt,name=entry,proto3" json:"entry,omitempty"`
@@ -1625,6 +1643,13 @@ func (x *Invocation) GetSubject() string {
 func (x *Invocation) GetIssuer() string {
 	if x != nil {
 		return x.Issuer
+	}
+	return ""
+}
+
+func (x *Invocation) GetRule() string {
+	if x != nil {
+		return x.Rule
 	}
 	return ""
 }
@@ -5222,7 +5247,7 @@ var File_odgm_record_record_proto protoreflect.FileDescriptor
 
 const file_odgm_record_record_proto_rawDesc = "" +
 	"\n" +
-	"\x18odgm/record/record.proto\x12\x10oaas.odgm.record\x1a\x13api/oprc/data.proto\"\xcc\x01\n" +
+	"\x18odgm/record/record.proto\x12\x10oaas.odgm.record\x1a\x13api/oprc/data.proto\"\xfa\x01\n" +
 	"\x04Meta\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x04R\aversion\x12\x18\n" +
 	"\aentries\x18\x02 \x01(\x04R\aentries\x12!\n" +
@@ -5231,7 +5256,9 @@ const file_odgm_record_record_proto_rawDesc = "" +
 	"has_timers\x18\x04 \x01(\bR\thasTimers\x12\x18\n" +
 	"\achanged\x18\x1c \x01(\x03R\achanged\x12\x18\n" +
 	"\aexpires\x18  \x01(\x03R\aexpires\x12\x1a\n" +
-	"\bwishless\x18! \x01(\x04R\bwishless\"\xfb\x01\n" +
+	"\bwishless\x18! \x01(\x04R\bwishless\x12\x16\n" +
+	"\x06former\x18\" \x01(\x04R\x06former\x12\x14\n" +
+	"\x05begun\x18# \x01(\x03R\x05begun\"\xfb\x01\n" +
 	"\x05Timer\x12\x16\n" +
 	"\x06method\x18\x01 \x01(\tR\x06method\x12\x18\n" +
 	"\apayload\x18\x02 \x01(\fR\apayload\x12!\n" +
@@ -5334,7 +5361,7 @@ const file_odgm_record_record_proto_rawDesc = "" +
 	"\vfingerprint\x18\x01 \x01(\x04R\vfingerprint\x123\n" +
 	"\aoutcome\x18\x02 \x01(\v2\x19.oaas.odgm.record.OutcomeR\aoutcome\x12\x18\n" +
 	"\aexpires\x18\x03 \x01(\x03R\aexpires\x12\x18\n" +
-	"\aearlier\x18\x04 \x01(\rR\aearlier\"\xee\x06\n" +
+	"\aearlier\x18\x04 \x01(\rR\aearlier\"\x82\a\n" +
 	"\n" +
 	"Invocation\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
@@ -5360,7 +5387,8 @@ const file_odgm_record_record_proto_rawDesc = "" +
 	"\x05group\x18\x1a \x01(\tR\x05group\x12\x16\n" +
 	"\x06client\x18\x1b \x01(\tR\x06client\x12\x18\n" +
 	"\asubject\x18\x1c \x01(\tR\asubject\x12\x16\n" +
-	"\x06issuer\x18\x1d \x01(\tR\x06issuer\x12\x14\n" +
+	"\x06issuer\x18\x1d \x01(\tR\x06issuer\x12\x12\n" +
+	"\x04rule\x18( \x01(\tR\x04rule\x12\x14\n" +
 	"\x05entry\x18F \x01(\tR\x05entry\x12\x1a\n" +
 	"\bpatience\x18G \x01(\x03R\bpatience\x12\x18\n" +
 	"\arunning\x18H \x01(\bR\arunning\x1a:\n" +

@@ -71,12 +71,13 @@ func entries(list []*message.Entry) []object.Entry {
 }
 
 func metaOf(m *object.Meta) *message.Meta {
-	return &message.Meta{Id: m.ID, Version: m.Version, Entries: m.Entries, Partition: m.Partition, Life: m.Life, Expires: m.Expires}
+	return &message.Meta{Id: m.ID, Version: m.Version, Entries: m.Entries, Partition: m.Partition, Life: m.Life, Expires: m.Expires, Former: m.Former, Begun: m.Begun}
 }
 
 func meta(m *message.Meta) object.Meta {
 	return object.Meta{
 		ID: m.GetId(), Version: m.GetVersion(), Entries: m.GetEntries(), Partition: m.GetPartition(), Life: m.GetLife(), Expires: m.GetExpires(),
+		Former: m.GetFormer(), Begun: m.GetBegun(),
 	}
 }
 

@@ -88,6 +88,7 @@ func (c *Client) invoke(ctx context.Context, k *call.Call, t odgm.Target, async 
 	m := &message.Invoke{
 		Id: k.ID, Method: k.Method, Payload: k.Payload, ContentType: []byte(k.ContentType), Options: k.Options, IdempotencyKey: k.IdempotencyKey,
 		Chain: k.Chain.String(), Depth: k.Depth, Async: async, Delay: int64(k.Delay), Client: k.Client, Subject: k.Subject, Issuer: k.Issuer,
+		Rule: k.Rule,
 	}
 	if k.Bulk != nil {
 		m.Where, m.Every = &k.Bulk.Where, int64(k.Bulk.Every)

@@ -295,7 +295,7 @@ func (s *Server) invoke(ctx context.Context, t odgm.Target, m *message.Invoke, r
 	c := call.Call{
 		ID: m.GetId(), Method: m.GetMethod(), Payload: m.GetPayload(), ContentType: string(m.GetContentType()), Options: m.GetOptions(),
 		IdempotencyKey: m.GetIdempotencyKey(), Chain: chain, Depth: m.GetDepth(), Delay: time.Duration(m.GetDelay()), Client: m.GetClient(),
-		Subject: m.GetSubject(), Issuer: m.GetIssuer(),
+		Subject: m.GetSubject(), Issuer: m.GetIssuer(), Rule: m.GetRule(),
 	}
 	if m.Where != nil {
 		c.Bulk = &call.Bulk{Where: m.GetWhere(), Every: time.Duration(m.GetEvery())}

@@ -27,6 +27,10 @@ func decodeMeta(id string, life uint32, data []byte) (object.Meta, error) {
 			meta.Entries = value
 		case 32:
 			meta.Expires = int64(value)
+		case 34:
+			meta.Former = value
+		case 35:
+			meta.Begun = int64(value)
 		}
 		return true
 	})

@@ -267,7 +267,7 @@ func (s *Shard) historyDue(r engine.Reader) (due bool, err error) {
 }
 
 // tombstoneTTL returns how long the version of a deleted object is kept: at least as long as its
-// history, in which versions must not be repeated.
+// history, changes and results, which must not pass for those of a new object with its id.
 func (m *Machine) tombstoneTTL() int64 {
-	return max(int64(tombstoneTTL), m.config.GetHistory().GetAge())
+	return max(int64(tombstoneTTL), m.config.GetHistory().GetAge(), m.config.GetChanges().GetAge(), m.resultTTL())
 }

@@ -479,7 +479,7 @@ func (s *Shard) cacheKey(id, key string) string {
 }
 
 func (s *Shard) metaOf(id string, m *record.Meta) object.Meta {
-	return object.Meta{ID: id, Version: m.GetVersion(), Entries: m.GetEntries(), Life: s.cfg.Life, Expires: m.GetExpires()}
+	return object.Meta{ID: id, Version: m.GetVersion(), Entries: m.GetEntries(), Life: s.cfg.Life, Expires: m.GetExpires(), Former: m.GetFormer(), Begun: m.GetBegun()}
 }
 
 func entryOf(key string, e *record.Entry) object.Entry {

@@ -13,8 +13,8 @@ import (
 	"github.com/hpcclab/oaas-go/odgm/record"
 )
 
-// tombstoneTTL is how long the version of a deleted object is kept, unless the class has a longer
-// history.
+// tombstoneTTL is how long the version of a deleted object is kept, unless the class keeps
+// something else of it longer.
 const tombstoneTTL = 24 * time.Hour
 
 // maxEntries is the maximum number of entries that one command can set and delete. All other
@@ -127,7 +127,7 @@ func (m *Machine) commitWrite(tx engine.Tx, now int64, w *record.Write, meta *re
 	}
 	create := !exists && (!w.GetNoCreate() || len(w.GetPuts()) > 0 || w.GetTriggers() != nil || setsTimers(w))
 	if create {
-		if err := m.create(tx, w.GetObject(), meta); err != nil {
+		if err := m.create(tx, now, w.GetObject(), meta); err != nil {
 			return Result{}, err
 		}
 		result.Created = true
@@ -302,7 +302,7 @@ func checkMerge(id string, changes []change) error {
 
 // create prepares meta for a new object. The version continues that of a deleted object with the
 // same id.
-func (m *Machine) create(tx engine.Tx, id string, meta *record.Meta) error {
+func (m *Machine) create(tx engine.Tx, now int64, id string, meta *record.Meta) error {
 	tombstone := &record.Tombstone{}
 	found, err := load(tx, tombstoneKey(id), tombstone)
 	if err != nil {
@@ -310,6 +310,7 @@ func (m *Machine) create(tx engine.Tx, id string, meta *record.Meta) error {
 	}
 	if found {
 		meta.Version, meta.Changed = tombstone.GetVersion(), tombstone.GetChanged()
+		meta.Former, meta.Begun = meta.GetVersion(), max(now, meta.GetChanged()+1)
 		if err := removeExpiring(tx, tombstoneKey(id), tombstone.GetExpires()); err != nil {
 			return err
 		}

@@ -974,6 +974,7 @@ type Invoke struct {
 	Client  string `protobuf:"bytes,13,opt,name=client,proto3" json:"client,omitempty"`
 	Subject string `protobuf:"bytes,14,opt,name=subject,proto3" json:"subject,omitempty"`
 	Issuer  string `protobuf:"bytes,15,opt,name=issuer,proto3" json:"issuer,omitempty"`
+	Rule    string `protobuf:"bytes,40,opt,name=rule,proto3" json:"rule,omitempty"`
 	// Calls all objects that match a condition, with this time in nanoseconds between the calls.
 	Where         *string `protobuf:"bytes,50,opt,name=where,proto3,oneof" json:"where,omitempty"`
 	Every         int64   `protobuf:"varint,51,opt,name=every,proto3" json:"every,omitempty"`
@@ -1112,6 +1113,13 @@ func (x *Invoke) GetSubject() string {
 func (x *Invoke) GetIssuer() string {
 	if x != nil {
 		return x.Issuer
+	}
+	return ""
+}
+
+func (x *Invoke) GetRule() string {
+	if x != nil {
+		return x.Rule
 	}
 	return ""
 }
@@ -2131,6 +2139,8 @@ type Meta struct {
 	// As in object.Meta, also in the messages below.
 	Life          uint32 `protobuf:"varint,5,opt,name=life,proto3" json:"life,omitempty"`
 	Expires       int64  `protobuf:"varint,40,opt,name=expires,proto3" json:"expires,omitempty"`
+	Former        uint64 `protobuf:"varint,41,opt,name=former,proto3" json:"former,omitempty"`
+	Begun         int64  `protobuf:"varint,42,opt,name=begun,proto3" json:"begun,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2203,6 +2213,20 @@ func (x *Meta) GetLife() uint32 {
 func (x *Meta) GetExpires() int64 {
 	if x != nil {
 		return x.Expires
+	}
+	return 0
+}
+
+func (x *Meta) GetFormer() uint64 {
+	if x != nil {
+		return x.Former
+	}
+	return 0
+}
+
+func (x *Meta) GetBegun() int64 {
+	if x != nil {
+		return x.Begun
 	}
 	return 0
 }
@@ -4155,7 +4179,7 @@ const file_odgm_remote_message_message_proto_rawDesc = "" +
 	"\x06prefix\x18\x01 \x01(\tR\x06prefix\x12\x14\n" +
 	"\x05limit\x18\x02 \x01(\x05R\x05limit\x12\x16\n" +
 	"\x06cursor\x18\x03 \x01(\fR\x06cursor\x12\x10\n" +
-	"\x03cut\x18\x04 \x01(\x05R\x03cut\"\xb6\x04\n" +
+	"\x03cut\x18\x04 \x01(\x05R\x03cut\"\xca\x04\n" +
 	"\x06Invoke\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
 	"\x06method\x18\x02 \x01(\tR\x06method\x12\x18\n" +
@@ -4172,7 +4196,8 @@ const file_odgm_remote_message_message_proto_rawDesc = "" +
 	"\x05delay\x18\f \x01(\x03R\x05delay\x12\x16\n" +
 	"\x06client\x18\r \x01(\tR\x06client\x12\x18\n" +
 	"\asubject\x18\x0e \x01(\tR\asubject\x12\x16\n" +
-	"\x06issuer\x18\x0f \x01(\tR\x06issuer\x12\x19\n" +
+	"\x06issuer\x18\x0f \x01(\tR\x06issuer\x12\x12\n" +
+	"\x04rule\x18( \x01(\tR\x04rule\x12\x19\n" +
 	"\x05where\x182 \x01(\tH\x00R\x05where\x88\x01\x01\x12\x14\n" +
 	"\x05every\x183 \x01(\x03R\x05every\x1a:\n" +
 	"\fOptionsEntry\x12\x10\n" +
@@ -4273,14 +4298,16 @@ const file_odgm_remote_message_message_proto_rawDesc = "" +
 	"\x04body\x18\x04 \x01(\fR\x04body\x12!\n" +
 	"\fcontent_type\x18\x05 \x01(\fR\vcontentType\x12\x1f\n" +
 	"\vretry_after\x18\x06 \x01(\x03R\n" +
-	"retryAfter\"\x96\x01\n" +
+	"retryAfter\"\xc4\x01\n" +
 	"\x04Meta\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x12\x18\n" +
 	"\aentries\x18\x03 \x01(\x04R\aentries\x12\x1c\n" +
 	"\tpartition\x18\x04 \x01(\rR\tpartition\x12\x12\n" +
 	"\x04life\x18\x05 \x01(\rR\x04life\x12\x18\n" +
-	"\aexpires\x18( \x01(\x03R\aexpires\"\xb8\x01\n" +
+	"\aexpires\x18( \x01(\x03R\aexpires\x12\x16\n" +
+	"\x06former\x18) \x01(\x04R\x06former\x12\x14\n" +
+	"\x05begun\x18* \x01(\x03R\x05begun\"\xb8\x01\n" +
 	"\x06Object\x12*\n" +
 	"\x04meta\x18\x01 \x01(\v2\x16.oaas.odgm.remote.MetaR\x04meta\x12-\n" +
 	"\btriggers\x18\x02 \x01(\v2\x11.oprc.ObjectEventR\btriggers\x121\n" +
