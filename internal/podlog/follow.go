@@ -16,10 +16,29 @@ type place struct {
 	// container is the container that was read last, and reading reports whether it still is.
 	container string
 	reading   bool
+	// ended reports whether the container had ended before it was last read, so that no line is left.
+	ended bool
+	// older reports whether the pod can have lines from before the request. Until one has been read,
+	// quiet is the start of the last read that found none.
+	older bool
+	quiet time.Time
 	// latest is the time of the last line.
 	latest time.Time
 	// problem is the last reason for which the log could not be read.
 	problem string
+}
+
+// options selects the lines of a request that have not been read.
+func (at *place) options(r *Request) kube.LogOptions {
+	o := kube.LogOptions{Container: functionContainer, Follow: true, Tail: -1, After: at.latest}
+	switch {
+	case !at.older || !at.latest.IsZero():
+	case at.quiet.IsZero():
+		o.Tail, o.Since = r.Tail, r.Since
+	default:
+		o.Since = time.Since(at.quiet) // an age, as the clock of the node may differ
+	}
+	return o
 }
 
 // follow calls each for new lines of all existing and future pods until ctx is done. It waits for
@@ -48,19 +67,15 @@ func (l *Log) follow(ctx context.Context, each func(Line) error) error {
 		mu.Lock()
 		defer mu.Unlock()
 		at := places[p.name]
-		if p.container == "" || at != nil && (at.reading || at.container == p.container && !p.runs) {
+		if p.container == "" || at != nil && (at.reading || at.container == p.container && at.ended) {
 			return
 		}
-		o := kube.LogOptions{Container: functionContainer, Follow: true, Tail: -1}
 		if at == nil {
-			at = &place{}
+			at = &place{older: first}
 			places[p.name] = at
-			if first {
-				o.Tail, o.Since = l.Tail, l.Since
-			}
 		}
-		at.container, at.reading, o.After = p.container, true, at.latest
-		known := at.latest
+		at.container, at.reading, at.ended = p.container, true, !p.runs
+		o, known, begun := at.options(&l.Request), at.latest, time.Now()
 		readers.Go(func() {
 			err := l.read(ctx, &p, o, func(line Line) error {
 				mu.Lock()
@@ -79,7 +94,9 @@ func (l *Log) follow(ctx context.Context, each func(Line) error) error {
 			defer mu.Unlock()
 			at.reading = false
 			switch {
-			case err == nil || ctx.Err() != nil:
+			case err == nil:
+				at.quiet = begun
+			case ctx.Err() != nil:
 			case kube.Forbidden(err):
 				stop(err)
 			case err.Error() != at.problem: // the other pods go on
