@@ -53,6 +53,9 @@ func (x *exchange) sendActivity(ctx context.Context, log *activity.Log, follow b
 	for {
 		news, more := log.Since(last)
 		var text bytes.Buffer
+		if follow && last == 0 && ping.C != nil {
+			text.WriteByte('\n') // a client learns that silence means a broken connection
+		}
 		for _, a := range news {
 			last = a.Seq
 			_ = json.NewEncoder(&text).Encode(a) // plain data can always be encoded

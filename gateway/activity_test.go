@@ -53,6 +53,9 @@ func TestActivity(t *testing.T) {
 	}
 	defer resp.Body.Close()
 	lines := bufio.NewScanner(resp.Body)
+	if !lines.Scan() || lines.Text() != "" {
+		t.Errorf("the stream begins with %q; want an empty line, which says that more of them will come", lines.Text())
+	}
 	next := func() string {
 		for lines.Scan() {
 			if lines.Text() != "" {
