@@ -72,6 +72,14 @@ func TestAway(t *testing.T) {
 			window.setTimeout = later;
 		}`, `,?from=1 [{"n":2},{"n":3}]`)
 	})
+	p.Step("a log whose empty lines stop without a sign", func() {
+		follow(`[['\n{"n":1}\n'], ['\n{"n":1}\n{"n":2}\n']], async (asked, got) => {
+			const later = window.setTimeout;
+			window.setTimeout = (work, ms) => later(work, ms > 60_000 && asked.length < 2 ? 100 : ms);
+			for (let i = 0; i < 250 && got.length < 2; i++) await new Promise((done) => later(done, 20));
+			window.setTimeout = later;
+		}`, `, [{"n":1},{"n":2}]`)
+	})
 	p.Step("a hidden log", func() {
 		follow(`[['{"n":1}\n'], ['{"n":1}\n']], async () => {
 			const frame = window.requestAnimationFrame, frames = [], wait = () => new Promise((done) => setTimeout(done, 100));

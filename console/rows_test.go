@@ -57,6 +57,18 @@ func TestRows(t *testing.T) {
 		p.Until(fmt.Sprintf(`((all, rows) => all.every((id, i) => rows.some(([row, shown]) => row === i + %d && shown === id)))(%s, %s)`, max(0, row-5), quoted(all), rows))
 	}
 
+	p.Step("a place that is no row", func() {
+		for _, row := range []string{"-500", "1.5", "x"} {
+			p.Visit("#/classes/farm.cow?row="+row, "farm.cow")
+			shows(ids(), 0)
+			p.Visit("#/", "Start")
+		}
+	})
+	p.Step("a filter that is typed into the address", func() {
+		p.Visit("#/classes/farm.cow?where=milk > 0 ? id == 'c0007' : false", "farm.cow")
+		shows([]string{"c0007"}, 0)
+		p.Visit("#/", "Start")
+	})
 	p.Step("a place in the address", func() {
 		all := ids()
 		browser.Get[bool](p, `(window.first = false, new MutationObserver(() => { first ||= document.body.innerText.includes(`+browser.Quote(all[0])+`); })

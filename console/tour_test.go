@@ -412,10 +412,10 @@ deployments: [{key: post, class_key: box, odgm: {partition_count: 4}}]
 		p.Fill("Token", "secret")
 		p.Click("button", "Go on")
 		p.Sees("hello.counter is deployed")
-		p.Do(chromedp.Navigate(address))
-		p.Sees("Running")
 	})
 	p.Step("a class that is gone", func() {
+		p.Do(chromedp.Navigate(address)) // the servers of the step before have ended with it
+		p.Sees("Running")
 		p.Visit("#/packages/hello", "hello")
 		p.Click("button", "Delete…")
 		p.Sees("2 deployments with 2 classes will stop")

@@ -12,14 +12,23 @@ export const environment = new URLSearchParams(location.search).get("env") ?? ""
 /** The Package Manager forwards to a gateway what is below this path. */
 const proxy = "/api/gateway" + (environment && `/env/${encodeURIComponent(environment)}`);
 let forwarded = false;
+/** Why the routes of the gateway behind a Package Manager are not known yet. @type {Failure | undefined} */
+export let unreached;
 
 /** Learns which routes there are. Pages that need others are left out. */
 export async function learn() {
 	await learnFrom("/openapi.json");
-	if (!has("GET /api/class") && has("GET /api/gateway/{path}")) {
-		forwarded = true;
-		// A Package Manager without a gateway shows what it knows itself.
-		await learnFrom(`${proxy}/openapi.json`).catch(() => { forwarded = false; });
+	if (!has("GET /api/class") && has("GET /api/gateway/{path}")) await learnGateway();
+}
+
+/** Learns the routes of the gateway behind a Package Manager. One without a gateway shows what it knows itself. */
+export async function learnGateway() {
+	try {
+		await learnFrom(`${proxy}/openapi.json`);
+		[forwarded, unreached] = [true, undefined];
+	} catch (error) {
+		const passes = error instanceof Failure && (error.status === 0 || error.status >= 500) && !error.message.includes("not configured");
+		unreached = passes ? error : undefined;
 	}
 }
 
@@ -297,7 +306,7 @@ export async function* linesOf(answer) {
 	}
 }
 
-/** Time in ms after which a silent stream of changes counts as broken. The platform sends something every 30 seconds. */
+/** Time in ms after which a silent stream counts as broken. One that has empty lines gets one at least every 30 seconds. */
 const silence = 75_000;
 
 /**
@@ -312,7 +321,7 @@ const silence = 75_000;
 export async function follow(path, o) {
 	/** @type {T[]} */
 	let waiting = [];
-	let position = "";
+	let position = "", pinged = false;
 	/** The event of which not all lines have come. */
 	let event = { id: "", kind: "", data: "" };
 	const flush = () => {
@@ -332,6 +341,7 @@ export async function follow(path, o) {
 		else if (line.startsWith("data: ")) event.data = line.slice(6);
 		else if (line[0] === "{") add(line);
 		else if (line === "") { // an event counts as a whole, or comes again
+			pinged = true;
 			if (event.data) add(event.data);
 			position = event.id;
 			event = { id: position, kind: "", data: "" };
@@ -347,7 +357,7 @@ export async function follow(path, o) {
 		const heard = () => {
 			clearTimeout(quiet);
 			quiet = setTimeout(() => {
-				if (!position) return; // logs are silent as long as nothing happens
+				if (!pinged) return; // the logs of oaas dev are silent as long as nothing happens
 				o.state?.(false);
 				closing.abort();
 			}, silence);

@@ -3,7 +3,7 @@
 // An address is #/PAGE/NAME/…?filter. Each page is a module of its own, which is loaded when it is
 // visited. Its function `page` gets the place and returns what to show.
 
-import { Failure, connection, environment, environments, has, identify, keepToken, learn, login, send, tokenOf, user } from "./api.js";
+import { Failure, connection, environment, environments, every, has, identify, keepToken, learn, learnGateway, login, send, tokenOf, unreached, user } from "./api.js";
 import { askToken, button, field, h, problem, put, say } from "./dom.js";
 import { plain } from "./text.js";
 
@@ -41,11 +41,13 @@ const main = /** @type {HTMLElement} */ (document.getElementById("main"));
 const lost = /** @type {HTMLElement} */ (document.getElementById("lost"));
 let leaving = new AbortController();
 let visits = 0;
-let broken = false; // the page could not be shown
+/** Tries again what could not be shown. @type {(() => void) | null} */
+let again = null;
+const reload = () => location.reload();
 
 /** Returns the parts of the address: the page with its names, and the filter. */
 function placeOf() {
-	const [path, query] = location.hash.replace(/^#\/?/, "").split("?");
+	const [path, query] = location.hash.replace(/^#\/?/, "").split(/\?(.*)/s);
 	return { path: path.replace(/\/+$/, "").split("/").map(decoded), query: new URLSearchParams(query) };
 }
 
@@ -55,6 +57,24 @@ function decoded(part) {
 		return decodeURIComponent(part);
 	} catch {
 		return part;
+	}
+}
+
+/**
+ * Loads the module of a page. Only a new document helps if that fails: browsers do not ask for a script again, and
+ * those of another version of the platform do not fit the ones that are there.
+ * @param {string} key
+ * @param {AbortSignal} signal
+ * @returns {Promise<Page>}
+ */
+async function moduleOf(key, signal) {
+	try {
+		return await (modules[key] ?? missing)();
+	} catch (error) {
+		await send("GET", "/healthz", { signal }); // without the platform, the browser would show its own error page
+		if (visits === 0) throw error; // the document is new
+		reload();
+		return new Promise(() => {});
 	}
 }
 
@@ -70,18 +90,17 @@ async function visit() {
 	signal.addEventListener("abort", () => clearTimeout(slow));
 	let content;
 	const reader = user;
-	broken = false;
+	again = null;
 	try {
-		const module = await (modules[page + names.length] ?? missing)();
+		const module = await moduleOf(page + names.length, signal);
 		if (signal.aborted) return;
 		content = await module.page({ names, query, signal });
 	} catch (error) {
 		if (signal.aborted) return;
-		broken = true;
-		// Scripts fail when the platform has been replaced by another version of it: all of them have to be loaded anew.
+		again = visit;
 		content = error instanceof Failure && error.status === 401 ? h("div", null, h("h1", { tabindex: -1 }, "Log in to see this page"),
 			problem(new Error(error.message)), button("Log in", enter, { class: "main" })) : h("div", null, h("h1", { tabindex: -1 }, "This page cannot be shown"), problem(error),
-			h("button", { type: "button", click: error instanceof Failure ? visit : () => location.reload() }, "Try again"));
+			h("button", { type: "button", click: error instanceof Failure ? visit : reload }, "Try again"));
 	}
 	clearTimeout(slow);
 	if (signal.aborted) return;
@@ -114,7 +133,7 @@ async function missing() {
 /** Says that the platform does not answer, and asks until it does. */
 connection.changed = (up) => {
 	put(lost, !up && "The platform does not answer. The page goes on as soon as it does.");
-	if (up) return void (broken && visit());
+	if (up) return again?.();
 	const ask = setInterval(() => {
 		if (connection.up) clearInterval(ask);
 		else send("GET", "/healthz").catch(() => {});
@@ -125,15 +144,28 @@ async function start() {
 	login.ask = askToken;
 	login.changed = showUser;
 	const [page, ...names] = placeOf().path;
-	void modules[page + names.length]?.(); // meanwhile
+	modules[page + names.length]?.().catch(() => {}); // meanwhile; the visit reports a failure
 	await learn();
 	await identify();
 	showUser();
 	const platform = /** @type {HTMLElement} */ (document.getElementById("platform"));
 	platform.textContent = plain(location.host);
 	addEventListener("hashchange", visit);
+	if (unreached) awaitGateway();
 	await visit();
 	await chooseEnvironment().catch(() => {}); // the pages say if the platform does not answer
+}
+
+/** Adds the pages of the gateway behind a Package Manager as soon as it answers. */
+function awaitGateway() {
+	const known = new AbortController();
+	void every(2000, known.signal, async () => {
+		await learnGateway();
+		if (unreached) return;
+		known.abort();
+		showUser();
+		if (again || placeOf().path[0] === "") await visit(); // other pages may have forms that are being filled
+	});
 }
 
 /** Has the user log in, and loads the page anew. */
@@ -178,6 +210,7 @@ addEventListener("unhandledrejection", (e) => { // such as of a click while the 
 	say(e.reason.message, { bad: true });
 });
 start().catch((error) => {
-	put(main, h("h1", null, "The console cannot start"), problem(error), h("button", { type: "button", click: () => location.reload() }, "Try again"));
+	again = reload;
+	put(main, h("h1", null, "The console cannot start"), problem(error), h("button", { type: "button", click: reload }, "Try again"));
 	main.removeAttribute("aria-busy");
 });

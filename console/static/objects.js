@@ -43,7 +43,7 @@ export function objects(about, query, signal) {
 	const known = new Map();
 	/** What `wanted` loads; `from` is the cursor of its first page. */
 	let asked = { where: search.value.trim(), sort, from: query.get("from") ?? "" };
-	let place = { from: asked.from, row: Number(query.get("row")) || 0 }, arrived = false; // the first row that can be seen, once the table is there
+	let place = { from: asked.from, row: Math.max(0, parseInt(query.get("row") ?? "")) || 0 }, arrived = false; // the first row that can be seen, once the table is there
 	const progress = h("span", { "aria-live": "polite" });
 	/** What the table shows, and what it will show when the first rows are there. */
 	let source = load(), wanted = source;

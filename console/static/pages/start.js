@@ -1,6 +1,6 @@
 // Start: what runs, what is wrong and what to do, and the first commands on an empty platform.
 
-import { address, at, environment, every, followsAll, get, has } from "../api.js";
+import { address, at, environment, every, followsAll, get, has, unreached } from "../api.js";
 import { badge, command, empty, facts, h, head, renew, section } from "../dom.js";
 import { deadLetters } from "../letters.js";
 import { count, oaas, quoted, took } from "../text.js";
@@ -39,7 +39,7 @@ async function look(now, wrong, letters, signal) {
 	/** @param {string} path */
 	const maybe = (path) => (has(`GET ${path}`) ? get(path, signal) : Promise.resolve(null));
 	/** Why the classes cannot be read, if a Package Manager can show what it knows itself. @type {Error | undefined} */
-	let away;
+	let away = unreached;
 	const [data, functions, status, projects, runtimes, environments] = await Promise.all([
 		maybe("/api/class").catch((error) => { if (!has("GET /api/v1/class-runtimes")) throw error; away = error; }),
 		maybe("/api/v1/local/functions"), maybe("/api/v1/status"), maybe("/api/v1/projects"), maybe("/api/v1/class-runtimes"), maybe("/api/v1/envs"),
