@@ -144,11 +144,13 @@ export function table(label, columns, rows) {
  */
 export function whole(text, kind = "", short = text) {
 	if (!text) return "";
-	return h("button", { type: "button", class: `whole ${kind}`, title: text, click: () => {
+	// Browsers lay out all of a line, also what its cell hides.
+	const begin = (all = "") => (all.length > 1000 ? `${all.slice(0, 1000)}…` : all);
+	return h("button", { type: "button", class: `whole ${kind}`, title: begin(text), click: () => {
 		const dialog = h("dialog", { class: "wide", "aria-label": "The whole text", close: () => dialog.remove() }, h("pre", { tabindex: 0 }, text),
 			h("form", { method: "dialog", class: "buttons" }, h("button", null, "Close")));
 		open(dialog);
-	} }, short);
+	} }, begin(short));
 }
 
 /**

@@ -27,7 +27,7 @@ const edge = 100_000; // in pixels
  * @property {() => boolean} [more] reports whether there may be further rows, whose number is unknown
  * @property {(i: number) => T | undefined} item is undefined for a row that is still to be loaded
  * @property {(from: number, to: number) => void} [seen] is called with the rows that can be seen
- * @property {(item: T) => string} [key] tells items apart, so that the focus goes with them when others come and go
+ * @property {(item: T) => unknown} [key] tells items apart, so that the focus goes with them when others come and go
  */
 
 /**
@@ -243,8 +243,8 @@ export function tailTable(label, columns, none, join = () => null) {
 	let passed = [];
 	/** @type {(item: T) => boolean} */
 	let test = () => true;
-	const t = longTable(label, columns, { count: () => passed.length, item: (i) => passed[i] }, { tail: true });
-	const nothing = h("p", { class: "calm" });
+	const t = longTable(label, columns, { count: () => passed.length, item: (i) => passed[i], key: (item) => item }, { tail: true });
+	const nothing = h("p", { class: "calm" }), stalled = h("p", { class: "warning", hidden: true });
 	let first = "Loading…"; // what stands there until something comes
 	function draw() {
 		if (passed.length === 0) put(nothing, all.length > 0 ? "Nothing matches the filter." : first);
@@ -254,7 +254,7 @@ export function tailTable(label, columns, none, join = () => null) {
 	}
 	draw();
 	return {
-		element: h("div", null, t.element, nothing),
+		element: h("div", null, t.element, nothing, stalled),
 		/** @param {T[]} list */
 		add(list) {
 			for (const item of list) {
@@ -267,8 +267,10 @@ export function tailTable(label, columns, none, join = () => null) {
 				if (test(joined || item)) passed.push(joined || item);
 			}
 			if (all.length > 12000) {
+				const before = passed.length;
 				all = all.slice(-10000);
 				passed = all.filter(test);
+				t.drawAfter(passed.length - before);
 			}
 			draw();
 		},
@@ -284,6 +286,8 @@ export function tailTable(label, columns, none, join = () => null) {
 		 */
 		loaded(_, why) {
 			first = why?.message ?? none;
+			stalled.hidden = !why || all.length === 0;
+			put(stalled, `Not live: ${first}`);
 			draw();
 		},
 		/** @param {(item: T) => boolean} next */

@@ -48,8 +48,9 @@ function message(a) {
 /**
  * The live tail of the platform, as `oaas events` and the terminal of `oaas dev` show it.
  * @param {AbortSignal} signal
+ * @param {(trace: string, click: MouseEvent) => void} [traced] is called for a click on the link to a trace
  */
-export function activities(signal) {
+export function activities(signal, traced) {
 	const list = tailTable("What happens on the platform", /** @type {import("../rows.js").Column<Activity>[]} */ ([
 		{ name: "Time", width: 96, late: 1, cell: (a) => h("time", { datetime: a.time, title: a.time }, when(a.time)) },
 		{ name: "What", width: 124, small: 116, cell: (a) => badge(failed(a) && a.status ? `${a.kind} ${a.status}` : a.kind, failed(a) ? "bad" : a.kind === "trigger" ? "busy" : "calm") },
@@ -57,8 +58,8 @@ export function activities(signal) {
 		{ name: "Message", small: 138, cell: message },
 		{ name: "Took", width: 84, late: 1, cell: (a) => (a.ms ? took(a.ms) : "") },
 		{
-			name: "Trace", width: 84, late: 1, cell: (a) => (a.trace
-				? h("a", { href: at`#/activity?text=${a.trace}`, title: "Show the call with all that it has caused" }, a.trace.slice(0, 6)) : ""),
+			name: "Trace", width: 84, late: 1, cell: ({ trace }) => (trace
+				? h("a", { href: at`#/activity?text=${trace}`, title: "Show the call with all that it has caused", click: (e) => traced?.(trace, e) }, trace.slice(0, 6)) : ""),
 		},
 	]), "Nothing has happened here yet.", (a, b) => (a.kind === "log" && b.kind === "log" && a.function === b.function && !b.missed && continues(a.message ?? "", b.message ?? "")
 		? { ...a, message: `${a.message}\n${b.message}` } : null));
@@ -75,7 +76,14 @@ export function activities(signal) {
 export async function page({ query, signal }) {
 	const parts = [];
 	if (await followsAll(signal)) {
-		const list = activities(signal);
+		// The page has more than the platform keeps, so it shows a trace without loading anew.
+		const list = activities(signal, (trace, click) => {
+			if (click.ctrlKey || click.metaKey || click.shiftKey) return; // for another tab
+			click.preventDefault();
+			if (search.value !== trace) history.pushState(null, "", at`#/activity?text=${trace}`);
+			[search.value, only.checked] = [trace, false];
+			apply();
+		});
 		const search = h("input", { type: "search", placeholder: "class, object, method or message", input: apply });
 		const only = h("input", { type: "checkbox", change: apply });
 		search.value = query.get("text") ?? "";
