@@ -1,6 +1,6 @@
 // A package: its versions and their differences, and its deployments.
 
-import { at, changing, every, get, has, inTurn, may, post } from "../api.js";
+import { Failure, at, changing, every, get, has, inTurn, may, post } from "../api.js";
 import { badge, button, command, confirmed, field, h, head, put, say, section, table, whole } from "../dom.js";
 import { count, oaas, when } from "../text.js";
 
@@ -17,7 +17,7 @@ export async function page({ names: [name], signal }) {
 		remove.hidden = !all;
 		if (!all) return put(place, h("p", { class: "problem", role: "alert" }, `Package ${name} was deleted.`));
 		const [pkg, versions, deployments, environments] = all;
-		put(place, section("Classes", classes(pkg, deployments, environments, look)), section(["Versions", oaas("package versions", [name])], history(name, versions, deployments, look)),
+		put(place, section("Classes", classes(pkg, deployments, environments, look)), section(["Versions", oaas("package versions", [name])], history(pkg, versions, deployments, look)),
 			section("Package file", h("pre", { tabindex: 0 }, JSON.stringify(pkg, null, 2))));
 	});
 	/** @type {() => Promise<All>} */
@@ -35,7 +35,7 @@ export async function page({ names: [name], signal }) {
 		const purge = h("input", { type: "checkbox" });
 		if (!await confirmed({
 			title: `Delete ${name}?`, verb: "Delete it", word: name,
-			text: `${count(deployments.length, "deployment")} with ${count(pkg.classes.length, "class")} will stop, and all versions of the package will be deleted.`,
+			text: `${count(deployments.length, "deployment")} with ${count(pkg.classes.length, "class")} will stop, and all versions of the package will be deleted. ${await lost(pkg, deployments)}`,
 			also: h("label", { class: "check" }, purge, `Delete ${await objectsOf(pkg, deployments)} too. This cannot be undone.`),
 		})) return;
 		await post("DELETE", (has("DELETE /api/v1/projects/{package}") ? at`/api/v1/projects/${name}?` : at`/api/v1/packages/${name}?cascade=true&`) + `purge=${purge.checked}`);
@@ -63,6 +63,38 @@ async function objectsOf(pkg, deployments) {
 }
 
 /**
+ * Says which objects are lost when deployments stop, as they are in memory. It returns "" if there are none.
+ * @param {import("./packages.js").Package} pkg
+ * @param {import("./packages.js").Deployment[]} deployments
+ */
+async function lost(pkg, deployments) {
+	/** What runs can be older than the package. @type {import("./classes.js").Class[]} */
+	const running = has("GET /api/class") ? await get("/api/class").then((found) => found.classes, () => []) : [];
+	const parts = await Promise.all(deployments.map(async (d) => {
+		const name = `${pkg.name}.${d.class_key}`, c = pkg.classes.find((one) => one.key === d.class_key) ?? { key: d.class_key };
+		const engine = running.find((one) => one.name === name)?.engine ?? d.odgm?.options?.storage_backend ?? c.options?.storage_backend;
+		if (engine === undefined ? c.state_spec?.persistent : engine && engine !== "memory") return [];
+		const objects = await objectsOf({ ...pkg, classes: [c] }, [d]);
+		return objects === count(0, "object") ? [] : [`${objects} of ${name}`];
+	}));
+	const all = parts.flat().join(" and ");
+	return all && `What is only in memory cannot be brought back: ${all} will be lost.`;
+}
+
+/**
+ * Applies deployments. If some environments refuse them while others run them, it fails after the last one.
+ * @param {Partial<import("./packages.js").Deployment>[]} deployments
+ */
+export async function apply(deployments) {
+	const refused = [];
+	for (const d of deployments) {
+		const answer = await post("POST", "/api/v1/deployments", d);
+		if (answer.failed_envs) refused.push(`${d.package_name}.${d.class_key}: ${answer.message}`);
+	}
+	if (refused.length > 0) throw new Failure(refused.join("\n"));
+}
+
+/**
  * @param {import("./packages.js").Package} pkg
  * @param {import("./packages.js").Deployment[]} deployments
  * @param {import("./topology.js").Environment[]} environments
@@ -74,14 +106,15 @@ function classes(pkg, deployments, environments, changed) {
 		const deploy = button(d ? "Deploy again" : "Deploy", async () => {
 			const targets = environments.length > 1 ? await chosen(`${pkg.name}.${c.key}`, environments, d?.target_envs ?? []) : {};
 			if (!targets) return;
-			await post("POST", "/api/v1/deployments", { ...d ?? { key: `${pkg.name}-${c.key}`, package_name: pkg.name, class_key: c.key }, ...targets });
+			await apply([{ ...d ?? { key: `${pkg.name}-${c.key}`, package_name: pkg.name, class_key: c.key }, ...targets }]);
 			say(`${pkg.name}.${c.key} is deployed`);
 			await changed();
 		});
 		const stop = d && button("Stop…", async () => {
+			const loss = await lost(pkg, [d]);
 			if (!await confirmed({
-				title: `Stop ${pkg.name}.${c.key}?`, verb: "Stop it",
-				text: `Its calls will be refused in ${count(d.target_envs?.length ?? 1, "environment")}. Its objects stay, and come back when it is deployed again.`,
+				title: `Stop ${pkg.name}.${c.key}?`, verb: "Stop it", word: loss ? `${pkg.name}.${c.key}` : undefined,
+				text: `Its calls will be refused in ${count(d.target_envs?.length ?? 1, "environment")}. ${loss || "Its objects stay, and come back when it is deployed again."}`,
 			})) return;
 			await post("DELETE", at`/api/v1/deployments/${d.key}`);
 			await changed();
@@ -99,35 +132,38 @@ function classes(pkg, deployments, environments, changed) {
  * @param {string} cls
  * @param {import("./topology.js").Environment[]} environments
  * @param {string[]} now
+ * @param {import("../dom.js").Child} [also] is shown before the environments
  */
-export async function chosen(cls, environments, now) {
+export async function chosen(cls, environments, now, also) {
 	const boxes = environments.map((e) => h("input", { type: "checkbox", value: e.name, checked: now.includes(e.name) }));
 	const list = boxes.map((box, i) => h("label", { class: "check" }, box, box.value, environments[i].health.status === "Healthy" ? null : badge(environments[i].health.status.toLowerCase(), "bad")));
-	const go = await confirmed({ title: `Where does ${cls} run?`, text: "Without a choice, the Package Manager finds environments that fit.", verb: "Deploy", harmless: true, also: h("div", null, list) });
+	const go = await confirmed({ title: `Where does ${cls} run?`, text: "Without a choice, the Package Manager finds environments that fit.", verb: "Deploy", harmless: true, also: h("div", null, also, list) });
 	return go ? { target_envs: boxes.filter((box) => box.checked).map((box) => box.value) } : null;
 }
 
 /**
- * @param {string} name
+ * @param {import("./packages.js").Package} pkg
  * @param {Version[]} versions
  * @param {import("./packages.js").Deployment[]} deployments
  * @param {() => Promise<unknown>} changed
  */
-function history(name, versions, deployments, changed) {
+function history(pkg, versions, deployments, changed) {
+	const { name } = pkg;
 	const title = (/** @type {Version} */ v) => `${v.revision}${v.version ? ` (${v.version})` : ""}`;
 	const rows = versions.map((v) => [
 		title(v), when(v.created_at), v.current ? badge("current", "good") : may("developer", name) && button("Go back to it…", async () => {
 			/** @type {import("./packages.js").Package} */
 			const old = await get(at`/api/v1/packages/${name}/versions/${v.revision}`);
 			const stay = deployments.filter((d) => old.classes.some((c) => c.key === d.class_key)), stop = deployments.filter((d) => !stay.includes(d));
+			const loss = await lost(pkg, stop);
 			if (!await confirmed({
-				title: `Go back to version ${title(v)}?`, verb: "Go back",
+				title: `Go back to version ${title(v)}?`, verb: "Go back", word: loss ? name : undefined,
 				text: `It becomes the newest version of ${name}, and ${count(stay.length, "deployment")} will run it. No version is lost.${
-					stop.length > 0 ? ` It has no ${stop.map((d) => d.class_key).join(", ")}: that will stop, and its objects stay.` : ""}`,
+					stop.length > 0 ? ` It has no ${stop.map((d) => d.class_key).join(", ")}: that will stop${loss ? `. ${loss}` : ", and its objects stay."}` : ""}`,
 			})) return;
 			for (const d of stop) await post("DELETE", at`/api/v1/deployments/${d.key}`);
 			await post("POST", at`/api/v1/packages/${name}`, old);
-			for (const d of stay) await post("POST", "/api/v1/deployments", d);
+			await apply(stay);
 			say(`${name} is at version ${title(v)} again`);
 			await changed();
 		}),

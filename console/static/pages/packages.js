@@ -3,11 +3,14 @@
 import { Failure, address, at, changing, every, get, has, inTurn, linesOf, post, send } from "../api.js";
 import { badge, button, command, confirmed, empty, field, h, head, problem, put, say, section, table } from "../dom.js";
 import { count, oaas, size, when } from "../text.js";
-import { chosen } from "./package.js";
+import { apply, chosen } from "./package.js";
 
 /**
- * @typedef {{key: string, package_name: string, class_key: string, target_envs?: string[], condition: string, odgm?: {partition_count?: number}}} Deployment
- * @typedef {{name: string, version: string | null, classes: {key: string}[], functions: {key: string, runtime?: string}[], dependencies: string[]}} Package
+ * @typedef {{key: string, package_name: string, class_key: string, target_envs?: string[], condition: string, odgm?: {partition_count?: number, options?: Options}}} Deployment
+ * @typedef {{name: string, version: string | null, classes: {key: string, options?: Options, state_spec?: {persistent: boolean} | null}[],
+ *   functions: {key: string, runtime?: string}[], dependencies: string[]}} Package
+ * @typedef {{storage_backend?: string}} Options
+ * @typedef {{path?: string, message: string}} Warning
  * @typedef {[Package[], Deployment[], {id: string, size: number, built_at?: string}[]]} Stored
  */
 
@@ -34,10 +37,10 @@ export async function page({ signal }) {
 			}
 		}
 		input.value = "";
-		for (const { id, deployments = [] } of packages) {
+		for (const { id, deployments = [], warnings = [] } of packages) {
 			if (signal.aborted) return; // the user is elsewhere
 			try {
-				await deploy(id, deployments);
+				await deploy(id, deployments, warnings);
 			} catch (error) {
 				note.append(h("p", null, `${id} is stored, but not deployed:`), problem(error));
 			}
@@ -79,7 +82,7 @@ function stored([packages, deployments, modules], changed) {
 /**
  * Stores a package file or a module. It returns the package, if it is one, with the deployments in the file.
  * @param {File} file
- * @returns {Promise<{id: string, deployments?: Deployment[]}[]>}
+ * @returns {Promise<{id: string, deployments?: Deployment[], warnings?: Warning[]}[]>}
  */
 async function store(file) {
 	if (file.name.endsWith(".wasm")) {
@@ -107,8 +110,9 @@ async function store(file) {
  * Deploys a package after a question: as its file says or, if that says nothing, each class as it was before.
  * @param {string} name
  * @param {Deployment[]} given
+ * @param {Warning[]} warnings about the file
  */
-async function deploy(name, given) {
+async function deploy(name, given, warnings) {
 	/** @type {[Package, Deployment[], import("./topology.js").Environment[]]} */
 	const [{ classes }, now, environments] = await Promise.all([
 		get(at`/api/v1/packages/${name}`), get(at`/api/v1/deployments?package_name=${name}`), get("/api/v1/envs"),
@@ -117,15 +121,16 @@ async function deploy(name, given) {
 	const all = given.length > 0 ? given.map((d) => ({ ...d, package_name: name }))
 		: classes.map((c) => now.find((d) => d.class_key === c.key) ?? { key: `${name}-${c.key}`, package_name: name, class_key: c.key });
 	const open = environments.length > 1 ? all.filter((d) => !d.target_envs?.length) : [];
+	const also = h("div", null, warnings.map((w) => h("p", { class: "warning" }, w.path && h("code", null, w.path), ` ${w.message}`)));
 	if (open.length > 0) {
-		const targets = await chosen(name, environments, []);
+		const targets = await chosen(name, environments, [], also);
 		if (!targets) return;
 		for (const d of open) Object.assign(d, targets);
 	} else if (all.length === 0 || !await confirmed({
-		title: `Deploy ${name}?`, verb: "Deploy", back: "Not now", harmless: true,
+		title: `Deploy ${name}?`, verb: "Deploy", back: "Not now", harmless: true, also,
 		text: `The package is stored. ${count(all.length, "class")} will be deployed: ${all.map((d) => d.class_key).join(", ")}.`,
 	})) return;
-	for (const d of all) await post("POST", "/api/v1/deployments", d);
+	await apply(all);
 	say(`${name} is deployed`);
 }
 
