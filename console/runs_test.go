@@ -61,6 +61,16 @@ func TestFunctionsOnClusters(t *testing.T) {
 	if browser.Get[string](p, `getComputedStyle(document.querySelector("td:last-child")).position`) == "sticky" {
 		t.Error("the reason covers other cells in a small window")
 	}
+	is(func(u *clustertest.Unit) *control.ClassRuntimeStatus {
+		s := clustertest.Running(u)
+		s.Functions[0] = &control.FunctionStatus{FunctionKey: "add", Ready: proto.Bool(true)} // as of a WebAssembly module
+		return s
+	})
+	p.Sees("ready")
+	p.Visit("#/functions/shop-add", "shop-add")
+	if text := browser.Get[string](p, `document.querySelector("[aria-label=Output]").innerText`); !strings.Contains(text, "has no pods") {
+		t.Errorf("of a function without pods, the output is %q", text)
+	}
 	p.Visit("#/functions/none", "This page cannot be shown")
 	p.Sees("there is no function none")
 	crm.Down()

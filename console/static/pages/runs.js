@@ -7,7 +7,7 @@ import { output } from "../output.js";
 import { oaas } from "../text.js";
 
 /**
- * @typedef {{function_key: string, ready?: boolean | null, reason?: string | null, message?: string | null, replicas?: number, ready_replicas?: number,
+ * @typedef {{function_key: string, service?: string, ready?: boolean | null, reason?: string | null, message?: string | null, replicas?: number, ready_replicas?: number,
  *   cold_starts?: number, revisions?: {name: string, percent: number, replicas: number, ready_replicas: number}[]}} Status
  * @typedef {{package_name: string, class_key: string, cluster_name: string | null,
  *   status: {condition: string, phase: string, functions?: Status[]} | null}} Runtime
@@ -84,7 +84,8 @@ export async function one({ names: [name], signal }) {
 			run.f.revisions && table(`Revisions of ${run.cls}`, ["Revision", "Calls", "Instances"], run.f.revisions.map((r) => [r.name, `${r.percent} %`, instances(r)])))));
 		return runs[0];
 	};
-	const { pkg } = await look();
+	const { pkg, f } = await look(), podless = f.ready && !f.service && f.replicas === undefined;
 	void every(5000, signal, () => look().catch((error) => renew(place, problem(error)))); // such as that it was deleted
-	return h("div", null, head({ title: name, path: [["Functions", "#/functions"]], command: oaas("func describe", [name]) }), place, output(name, pkg, signal));
+	return h("div", null, head({ title: name, path: [["Functions", "#/functions"]], command: oaas("func describe", [name]) }), place,
+		podless ? section("Output", h("p", { class: "calm" }, "It has no pods whose output could be shown. A WebAssembly module writes to the log of its grid.")) : output(name, pkg, signal));
 }
