@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"errors"
 	"io"
+	"sync/atomic"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -46,7 +48,7 @@ func (s snapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 				return err
 			}
 			sized <- size
-			_, err = writeCopy(w, state)
+			_, err = writeCopy(&paced{to: w, applied: &s.machine.applied, begun: time.Now()}, state)
 			return err
 		})
 		close(sized)
@@ -59,6 +61,37 @@ func (s snapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	}
 	meta.Size = size
 	return meta, r, nil
+}
+
+// While clients write, a copy is sent in steps of copyStep bytes, at no more than copyRate bytes a
+// second, so that they keep most of the disks and processors.
+const (
+	copyStep = 1 << 20
+	copyRate = 32 << 20
+)
+
+// paced is a writer that keeps to copyRate as long as entries are applied. If the receiver is needed
+// for a majority, none are, and it gets the copy at full speed.
+type paced struct {
+	to      io.Writer
+	applied *atomic.Uint64
+
+	begun time.Time // of the step
+	seen  uint64    // what applied was at the end of the last step
+	size  int
+}
+
+// Write implements io.Writer.
+func (p *paced) Write(data []byte) (int, error) {
+	n, err := p.to.Write(data)
+	if p.size += n; p.size >= copyStep {
+		before := p.seen
+		if p.seen = p.applied.Load(); p.seen != before {
+			time.Sleep(time.Duration(p.size)*time.Second/copyRate - time.Since(p.begun))
+		}
+		p.begun, p.size = time.Now(), 0
+	}
+	return n, err
 }
 
 // Create implements raft.SnapshotStore.
