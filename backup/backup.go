@@ -105,14 +105,14 @@ func (l *List) Size() (size int64) {
 type Saved struct {
 	Name string
 	List *List
-	// Chunks is the number of all chunks, New of those that the store did not have, and Written the
-	// size of the new ones after compression.
+	// Chunks is the number of all chunks, New of those that were missing or damaged in the store,
+	// and Written the size of the new ones after compression.
 	Chunks, New int
 	Written     int64
 }
 
-// Save writes the stream of a grid and the deployed packages to a store, and reads back what it has
-// written.
+// Save writes the stream of a grid and the deployed packages to a store, and reads back all chunks
+// of the backup. It writes those of earlier backups again if they are damaged.
 func Save(ctx context.Context, to Store, from io.Reader, packages []Package) (*Saved, error) {
 	r, err := NewReader(from)
 	if err != nil {
@@ -122,9 +122,9 @@ func Save(ctx context.Context, to Store, from io.Reader, packages []Package) (*S
 	if err != nil {
 		return nil, err
 	}
-	s := &saving{store: to, known: map[string]bool{}, slots: make(chan struct{}, writers)}
+	s := &saving{store: to, stored: map[string]bool{}, seen: map[string]bool{}, slots: make(chan struct{}, writers)}
 	for _, name := range names {
-		s.known[path.Base(name)] = true
+		s.stored[path.Base(name)] = true
 	}
 	s.ctx, s.stop = context.WithCancelCause(ctx)
 	defer s.stop(nil)
@@ -199,7 +199,8 @@ type saving struct {
 	store   Store
 	ctx     context.Context
 	stop    context.CancelCauseFunc
-	known   map[string]bool // chunks that the store has or gets
+	stored  map[string]bool // chunks that the store had before
+	seen    map[string]bool // chunks of this backup
 	slots   chan struct{}
 	writing sync.WaitGroup
 
@@ -230,11 +231,10 @@ func (s *saving) receive(r *Reader, list *List) error {
 		last := &list.Parts[len(list.Parts)-1]
 		last.Chunks = append(last.Chunks, c)
 		s.saved.Chunks++
-		if s.known[c.Hash] {
+		if s.seen[c.Hash] {
 			continue
 		}
-		s.known[c.Hash] = true
-		s.saved.New++
+		s.seen[c.Hash] = true
 		select {
 		case s.slots <- struct{}{}:
 		case <-s.ctx.Done():
@@ -258,7 +258,14 @@ var (
 	})
 )
 
+// write writes a chunk, unless the store has it undamaged.
 func (s *saving) write(c *Chunk, data []byte) error {
+	if s.stored[c.Hash] {
+		// If it is missing, another process removes chunks, which complete reports.
+		if _, err := readChunk(s.ctx, s.store, c); err == nil || errors.Is(err, errIncomplete) {
+			return nil
+		}
+	}
 	z, err := compressor()
 	if err != nil {
 		return err
@@ -268,11 +275,15 @@ func (s *saving) write(c *Chunk, data []byte) error {
 		return err
 	}
 	s.mu.Lock()
+	s.saved.New++
 	s.saved.Written += int64(len(packed))
 	s.mu.Unlock()
 	_, err = readChunk(s.ctx, s.store, c)
 	return err
 }
+
+// errIncomplete is the error of a backup that lacks a chunk.
+var errIncomplete = errors.New("the backup is incomplete")
 
 // readChunk returns the keys and values of a chunk, after it has checked them.
 func readChunk(ctx context.Context, from Store, c *Chunk) ([]byte, error) {
@@ -281,7 +292,7 @@ func readChunk(ctx context.Context, from Store, c *Chunk) ([]byte, error) {
 	}
 	packed, err := from.Read(ctx, c.name())
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("the backup is incomplete: %s is missing", c.name())
+		return nil, fmt.Errorf("%w: %s is missing", errIncomplete, c.name())
 	}
 	if err != nil {
 		return nil, fmt.Errorf("read the backup: %w", err)
@@ -341,6 +352,27 @@ func Find(ctx context.Context, in Store, prefix, class string) (name string, lis
 	return name, list, nil
 }
 
+// LeftOut returns the classes that only backups before the one with a name have, sorted. It skips
+// backups that cannot be read.
+func LeftOut(ctx context.Context, in Store, name string, list *List) ([]string, error) {
+	names, err := Names(ctx, in)
+	if err != nil {
+		return nil, err
+	}
+	var classes []string
+	for _, other := range names {
+		if other >= name {
+			break
+		}
+		if earlier, err := Read(ctx, in, other); err == nil {
+			classes = append(classes, earlier.Classes()...)
+		}
+	}
+	slices.Sort(classes)
+	has := list.Classes()
+	return slices.DeleteFunc(slices.Compact(classes), func(class string) bool { return slices.Contains(has, class) }), nil
+}
+
 // Read returns the backup with a name.
 func Read(ctx context.Context, in Store, name string) (*List, error) {
 	text, err := in.Read(ctx, listPrefix+name+".json")
@@ -359,7 +391,11 @@ func Read(ctx context.Context, in Store, name string) (*List, error) {
 
 // Check reads all chunks of a backup.
 func Check(ctx context.Context, in Store, list *List) error {
-	checked := map[string]bool{}
+	return check(ctx, in, list, map[string]bool{})
+}
+
+// check reads the chunks of a backup whose hashes are not in checked, and adds them.
+func check(ctx context.Context, in Store, list *List, checked map[string]bool) error {
 	for _, p := range list.Parts {
 		for _, c := range p.Chunks {
 			if checked[c.Hash] {
@@ -375,11 +411,20 @@ func Check(ctx context.Context, in Store, list *List) error {
 }
 
 // Prune removes all but the newest backups, and of each class all but the newest, and then the
-// chunks that none of them has. It returns the number of removed backups.
-func Prune(ctx context.Context, in Store, keep int) (int, error) {
+// chunks that none of them has. It returns the number of removed backups. It removes nothing unless
+// it has read all chunks that stay, except for those of saved, which Save has just read.
+func Prune(ctx context.Context, in Store, keep int, saved ...*List) (int, error) {
 	names, err := Names(ctx, in)
 	if err != nil || len(names) <= keep {
 		return 0, err
+	}
+	checked := map[string]bool{}
+	for _, list := range saved {
+		for _, p := range list.Parts {
+			for _, c := range p.Chunks {
+				checked[c.Hash] = true
+			}
+		}
 	}
 	var old []string
 	used, newer := map[string]bool{}, map[string]int{} // newer is the number of newer backups of a class
@@ -396,6 +441,9 @@ func Prune(ctx context.Context, in Store, keep int) (int, error) {
 		if !needed {
 			old = append(old, name)
 			continue
+		}
+		if err := check(ctx, in, list, checked); err != nil {
+			return 0, fmt.Errorf("no old backup was removed, because %s%s.json would stay: %w; if it is damaged for good, remove that file", listPrefix, name, err)
 		}
 		for _, p := range list.Parts {
 			for _, c := range p.Chunks {

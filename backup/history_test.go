@@ -124,3 +124,43 @@ func TestChunksRemovedMeanwhile(t *testing.T) {
 		t.Errorf("there are %v, %v", names, err)
 	}
 }
+
+// damage cuts the chunks of a backup short.
+func damage(t *testing.T, in Store, name string) {
+	t.Helper()
+	list, err := Read(t.Context(), in, name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, p := range list.Parts {
+		for _, c := range p.Chunks {
+			if err := in.Write(t.Context(), c.name(), nil); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+}
+
+// TestDamagedChunkIsWrittenAgain makes a backup that needs a chunk which is damaged in the store.
+func TestDamagedChunkIsWrittenAgain(t *testing.T) {
+	store, now := folderStore(t), time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)
+	saveOf(t, store, now.Add(-time.Hour), "test.a")
+	damage(t, store, saveOf(t, store, now, "test.a"))
+	left(t, store, 1, saveOf(t, store, now, "test.a"))
+}
+
+// TestKeepOnlyWhatIsVerified removes nothing in favour of a damaged backup.
+func TestKeepOnlyWhatIsVerified(t *testing.T) {
+	store, now := folderStore(t), time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)
+	good := saveOf(t, store, now, "test.a")
+	bad := saveOf(t, store, now.Add(time.Hour), "test.a")
+	damage(t, store, bad)
+	other := saveOf(t, store, now.Add(2*time.Hour), "test.b")
+	if _, err := Prune(t.Context(), store, 1); err == nil || !strings.Contains(err.Error(), listPrefix+bad) {
+		t.Errorf("got %v, want an error that names %s", err, bad)
+	}
+	if names, err := Names(t.Context(), store); err != nil || !slices.Equal(names, []string{good, bad, other}) {
+		t.Errorf("left are %v, %v; want all three", names, err)
+	}
+	left(t, store, 1, other, saveOf(t, store, now.Add(3*time.Hour), "test.a"))
+}

@@ -308,15 +308,18 @@ func TestWritesDuringRestore(t *testing.T) {
 	}
 }
 
-// TestRepair deletes a damaged chunk, which later backups use too. The next backup writes it again.
+// TestRepair damages a chunk, and then deletes it. Each time, the next backup writes it again.
 func TestRepair(t *testing.T) {
 	d, source := folderStore(t), filled(t)
-	source.save(d)
+	first := source.save(d)
 	damaged := largest(t, d)
 	change(t, damaged, func(data []byte) []byte { return data[:len(data)/2] })
 	check := func() error { return Check(t.Context(), d, source.save(d).List) }
-	if err := check(); err == nil || !strings.Contains(err.Error(), filepath.Base(damaged)) {
+	if err := Check(t.Context(), d, first.List); err == nil || !strings.Contains(err.Error(), filepath.Base(damaged)) {
 		t.Errorf("a damaged chunk: %v", err)
+	}
+	if err := check(); err != nil {
+		t.Error(err)
 	}
 	if err := os.Remove(damaged); err != nil {
 		t.Fatal(err)

@@ -41,7 +41,7 @@ func (s *Schedule) Validate() error {
 	if strings.HasSuffix(s.Place, ".tar") {
 		return fmt.Errorf("%s can have only one backup: want a folder or s3://BUCKET/PREFIX", s.Place)
 	}
-	return nil
+	return checkPlace(s.Place)
 }
 
 // Run backs the grid up whenever the newest backup in the place is older than s.Every, until ctx is
@@ -105,7 +105,7 @@ func (s *Schedule) step(ctx context.Context, grid *odgm.Grid) (last time.Time, e
 	last = saved.List.Taken
 	s.Logger.Info("backed up", "backup", saved.Name, "classes", len(saved.List.Classes()), "new_bytes", saved.Written)
 	if s.Keep > 0 {
-		_, err = Prune(ctx, to, s.Keep)
+		_, err = Prune(ctx, to, s.Keep, saved.List)
 	}
 	return last, err
 }

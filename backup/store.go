@@ -30,16 +30,24 @@ type Store interface {
 // folder. With create, it is to be written, and created if necessary. env returns the variables for
 // S3.
 func Open(place string, create bool, env func(string) (string, bool)) (Store, error) {
+	if err := checkPlace(place); err != nil {
+		return nil, err
+	}
 	if rest, found := strings.CutPrefix(place, "s3://"); found {
 		return openS3(rest, env)
-	}
-	if strings.Contains(place, "://") {
-		return nil, fmt.Errorf("%s: want a folder, a file whose name ends with .tar, or s3://BUCKET/PREFIX", place)
 	}
 	if strings.HasSuffix(place, ".tar") {
 		return openArchive(place, create)
 	}
 	return openFolder(place, create)
+}
+
+// checkPlace returns an error for an address that would be taken for the name of a folder.
+func checkPlace(place string) error {
+	if !strings.HasPrefix(place, "s3://") && (strings.Contains(place, "://") || strings.HasPrefix(strings.ToLower(place), "s3:")) {
+		return fmt.Errorf("%s: want a folder, a file whose name ends with .tar, or s3://BUCKET/PREFIX", place)
+	}
+	return nil
 }
 
 // directory is a store in a folder. One process at a time writes to it.

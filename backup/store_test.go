@@ -176,3 +176,19 @@ func TestOneWriterOfFile(t *testing.T) {
 	defer again.Close()
 	saveOf(t, again, now, "test.a")
 }
+
+// TestMistypedBucket refuses places that were meant to be buckets, instead of making folders.
+func TestMistypedBucket(t *testing.T) {
+	t.Chdir(t.TempDir())
+	for _, place := range []string{"s3:/bucket/prefix", "s3:bucket", "S3:/bucket", "gs://bucket"} {
+		store, err := Open(place, true, nil)
+		if err == nil {
+			_ = store.Close()
+		}
+		for _, err := range []error{err, (&Schedule{Place: place}).Validate()} {
+			if err == nil || !strings.Contains(err.Error(), "s3://BUCKET/PREFIX") {
+				t.Errorf("%s: %v", place, err)
+			}
+		}
+	}
+}
