@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net/url"
+	"slices"
 	"strings"
 	"time"
 
@@ -13,6 +14,7 @@ import (
 
 	"github.com/hpcclab/oaas-go/backup"
 	"github.com/hpcclab/oaas-go/cli/client"
+	"github.com/hpcclab/oaas-go/dev/control"
 )
 
 // places describes the argument PLACE.
@@ -95,17 +97,22 @@ func (a *app) save(ctx context.Context, place string, only []string, keep int) (
 		return nil, err
 	}
 	defer c.Close()
-	var packages []backup.Package
-	if len(only) == 0 {
-		if packages, err = deployedPackages(ctx, c); err != nil {
-			return nil, err
-		}
+	// The timeout applies until the platform begins to send: a backup can take any time.
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	waiting, stop := a.withTimeout(ctx, c.URL())
+	defer stop()
+	begins := context.AfterFunc(waiting, func() { cancel(context.Cause(waiting)) })
+	packages, err := deployedPackages(ctx, c, only)
+	if err != nil {
+		return nil, err
 	}
 	from, err := c.Stream(ctx, backup.SavePath, url.Values{"class": only})
 	if err != nil {
 		return nil, err
 	}
 	defer from.Close()
+	begins()
 	to, err := backup.Open(place, true, a.env)
 	if err != nil {
 		return nil, err
@@ -117,20 +124,25 @@ func (a *app) save(ctx context.Context, place string, only []string, keep int) (
 	}
 	v = &savedView{backupView: backupOf(s.Name, s.List), Chunks: s.Chunks, NewChunks: s.New, Written: s.Written}
 	if keep > 0 {
-		v.Removed, err = backup.Prune(ctx, to, keep)
+		if v.Removed, err = backup.Prune(ctx, to, keep, s.List); err != nil {
+			return nil, fmt.Errorf("backup %s is complete; --keep: %w", s.Name, err)
+		}
 	}
-	return v, err
+	return v, nil
 }
 
 // deployedPackages returns the packages of an oaas dev, or nothing if the platform is something
-// else.
-func deployedPackages(ctx context.Context, c *client.Client) ([]backup.Package, error) {
+// else. If there are classes, it returns only their packages.
+func deployedPackages(ctx context.Context, c *client.Client, classes []string) ([]backup.Package, error) {
 	projects, err := c.Projects(ctx)
 	if client.IsNotFound(err) {
 		return nil, nil
 	}
 	var packages []backup.Package
 	for _, p := range projects {
+		if len(classes) > 0 && !slices.ContainsFunc(p.Classes, func(c control.Class) bool { return slices.Contains(classes, c.Name) }) {
+			continue
+		}
 		saved := backup.Package{Name: p.Package, Dir: p.Dir}
 		if saved.Dir == "" {
 			if saved.Document, err = c.Manager(ctx, nil, "packages", p.Package); err != nil {

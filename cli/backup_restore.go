@@ -1,20 +1,16 @@
 package cli
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
-	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 
-	"github.com/hpcclab/oaas-go/api/opackage"
 	"github.com/hpcclab/oaas-go/backup"
 	"github.com/hpcclab/oaas-go/cli/client"
-	"github.com/hpcclab/oaas-go/dev/control"
 )
 
 // restoredView is what was restored, as -o json prints it.
@@ -24,6 +20,8 @@ type restoredView struct {
 	As     string `json:"as,omitempty"`
 	// Packages are those that were deployed for it.
 	Packages []string `json:"packages,omitempty"`
+	// LeftOut are the classes that only earlier backups have.
+	LeftOut []string `json:"left_out,omitempty"`
 	// Checked reports that the backup was only read, and nothing restored.
 	Checked bool `json:"checked,omitempty"`
 }
@@ -64,7 +62,7 @@ letters, as they may have been delivered since. Under another name, a class has 
 			if f.list {
 				return a.listBackups(cmd.Context(), from)
 			}
-			return a.restoreFrom(cmd.Context(), from, sel, f)
+			return a.restoreFrom(cmd.Context(), args[0], from, sel, f)
 		},
 	}
 	cmd.Flags().StringVar(&f.name, "backup", "", "the backup, or the beginning of its name; by default the newest that has the class")
@@ -105,18 +103,26 @@ func (a *app) listBackups(ctx context.Context, from backup.Store) error {
 	})
 }
 
-func (a *app) restoreFrom(ctx context.Context, from backup.Store, sel backup.Selection, f restoreFlags) error {
+func (a *app) restoreFrom(ctx context.Context, place string, from backup.Store, sel backup.Selection, f restoreFlags) error {
 	name, list, err := backup.Find(ctx, from, f.name, sel.Class)
 	if err != nil {
 		return err
 	}
 	v := restoredView{backupView: backupOf(name, list), Object: sel.Object, As: sel.As, Checked: f.check}
+	if sel.Class == "" && f.name == "" {
+		if v.LeftOut, err = backup.LeftOut(ctx, from, name, list); err != nil {
+			return err
+		}
+	}
 	if f.check {
 		defer a.progress("checking")()
 		if err := backup.Check(ctx, from, list); err != nil {
 			return err
 		}
-		return a.print(v, func() { fmt.Fprintf(a.Out, "backup %s is complete: %s\n", name, classList(v.Classes)) })
+		return a.print(v, func() {
+			fmt.Fprintf(a.Out, "backup %s is complete: %s\n", name, classList(v.Classes))
+			a.warnOfLeftOut(place, v.LeftOut, " --check")
+		})
 	}
 	c, err := a.stream()
 	if err != nil {
@@ -131,7 +137,9 @@ func (a *app) restoreFrom(ctx context.Context, from backup.Store, sel backup.Sel
 	if err := r.run(ctx); err != nil {
 		return errors.Join(err, r.undo(context.WithoutCancel(ctx)))
 	}
-	v.Packages = r.deployed
+	for _, p := range r.changed {
+		v.Packages = append(v.Packages, p.name)
+	}
 	return a.print(v, func() {
 		what := classList(v.Classes)
 		if sel.Object != "" {
@@ -141,17 +149,26 @@ func (a *app) restoreFrom(ctx context.Context, from backup.Store, sel backup.Sel
 			what += " as " + sel.As
 		}
 		fmt.Fprintf(a.Out, "restored %s from backup %s\n", what, name)
+		a.warnOfLeftOut(place, v.LeftOut, "")
 	})
+}
+
+// warnOfLeftOut names the classes that the newest backup lacks, with the command for each. They are
+// not restored along: they are of other moments, and may have been deleted on purpose.
+func (a *app) warnOfLeftOut(place string, classes []string, flags string) {
+	for _, class := range classes {
+		fmt.Fprintf(a.Err, "warning: %s is left out, as only earlier backups have it; for that class, run: oaas restore %s %s%s\n", class, place, class, flags)
+	}
 }
 
 // restoring is a running restore.
 type restoring struct {
 	*app
-	c        *client.Client
-	from     backup.Store
-	list     *backup.List
-	sel      backup.Selection
-	deployed []string // packages that were deployed for it
+	c       *client.Client
+	from    backup.Store
+	list    *backup.List
+	sel     backup.Selection
+	changed []earlierPackage // the packages that were deployed for it, in this order
 }
 
 func (r *restoring) run(ctx context.Context) error {
@@ -171,116 +188,4 @@ func (r *restoring) run(ctx context.Context) error {
 		return failed
 	}
 	return err
-}
-
-// deploy deploys the packages of the restored classes that are not deployed, if the platform is an
-// oaas dev. Elsewhere, classes are deployed before they are restored.
-func (r *restoring) deploy(ctx context.Context) error {
-	if r.sel.Object != "" {
-		return nil
-	}
-	projects, err := r.c.Projects(ctx)
-	if client.IsNotFound(err) {
-		return nil
-	}
-	if err != nil {
-		return err
-	}
-	isDeployed := func(name string) bool {
-		return slices.ContainsFunc(projects, func(p control.Project) bool { return p.Package == name })
-	}
-	if r.sel.As != "" && r.sel.As != r.sel.Class {
-		pkg, _, ok := opackage.SplitClassName(r.sel.As)
-		if !ok {
-			return fmt.Errorf("--as %s: want the name of a class, such as yesterday.cart", r.sel.As)
-		}
-		if isDeployed(pkg) {
-			return r.checkDeployed(ctx, pkg)
-		}
-		return r.deployObjects(ctx, pkg)
-	}
-	var missing []backup.Package
-	for _, p := range r.list.Packages {
-		if isDeployed(p.Name) || r.sel.Class != "" && !strings.HasPrefix(r.sel.Class, p.Name+".") {
-			continue
-		}
-		missing = append(missing, p)
-	}
-	return r.deployPackages(ctx, missing)
-}
-
-// checkDeployed returns an error if a package that is deployed lacks the class with the new name.
-func (r *restoring) checkDeployed(ctx context.Context, pkg string) error {
-	classes, err := r.c.Classes(ctx)
-	if err != nil || slices.ContainsFunc(classes, func(c client.Class) bool { return c.Name == r.sel.As }) {
-		return err
-	}
-	return fmt.Errorf("--as %s: package %s is deployed, and has no such class; choose the name of a package that is not deployed", r.sel.As, pkg)
-}
-
-// deployPackages deploys packages. As they can depend on each other, those that fail are repeated
-// after the others.
-func (r *restoring) deployPackages(ctx context.Context, packages []backup.Package) error {
-	for len(packages) > 0 {
-		var failed []backup.Package
-		var first error
-		for _, p := range packages {
-			if err := r.deployPackage(ctx, p); err != nil {
-				failed = append(failed, p)
-				first = cmp.Or(first, fmt.Errorf("deploy package %s: %w", p.Name, err))
-			}
-		}
-		if len(failed) == len(packages) {
-			return &hinted{first, "deploy it yourself, and restore again"}
-		}
-		packages = failed
-	}
-	return nil
-}
-
-func (r *restoring) deployPackage(ctx context.Context, p backup.Package) error {
-	r.deployed = append(slices.DeleteFunc(r.deployed, func(name string) bool { return name == p.Name }), p.Name)
-	if p.Dir != "" {
-		_, err := r.c.Deploy(ctx, p.Dir, func(control.Progress) {})
-		return err
-	}
-	if _, err := r.c.ManagerPost(ctx, p.Document, "packages"); err != nil {
-		return err
-	}
-	for _, d := range p.Deployments {
-		if _, err := r.c.ManagerPost(ctx, d, "deployments"); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// deployObjects deploys a package for the objects of a class alone, without methods.
-func (r *restoring) deployObjects(ctx context.Context, pkg string) error {
-	at := slices.IndexFunc(r.list.Parts, func(p backup.Content) bool { return p.Class == r.sel.Class })
-	if at < 0 {
-		return nil // Send says so
-	}
-	part, key := r.list.Parts[at], strings.TrimPrefix(r.sel.As, pkg+".")
-	partitions := uint32(part.Partitions)
-	document := opackage.Package{Name: pkg, Classes: []opackage.Class{{Key: key, Options: map[string]string{opackage.OptionEngine: part.Engine}}}}
-	deployment := opackage.Deployment{Key: pkg + "-" + key, PackageName: pkg, ClassKey: key, Odgm: &opackage.OdgmData{PartitionCount: &partitions}}
-	r.deployed = append(r.deployed, pkg)
-	if _, err := r.c.ManagerPost(ctx, document, "packages"); err != nil {
-		return err
-	}
-	_, err := r.c.ManagerPost(ctx, deployment, "deployments")
-	return err
-}
-
-// undo removes the packages that were deployed. Their classes have no objects, or have had them
-// before.
-func (r *restoring) undo(ctx context.Context) error {
-	var errs []error
-	for _, name := range slices.Backward(r.deployed) { // what others depend on was deployed first
-		if err := r.c.DeleteProject(ctx, name, false); err != nil && !client.IsNotFound(err) {
-			errs = append(errs, fmt.Errorf("remove package %s, which was deployed for the restore: %w", name, err))
-		}
-	}
-	return errors.Join(errs...)
 }
