@@ -384,6 +384,21 @@ func (m *Member) lacking(replies []reply) string {
 	if 2*len(there) > len(voters) {
 		return ""
 	}
+	var silent, empty []string
+	for _, name := range missing {
+		if slices.ContainsFunc(replies, func(r reply) bool { return r.err == nil && r.status.Name == name && !r.status.Member }) {
+			empty = append(empty, name)
+		} else {
+			silent = append(silent, name)
+		}
+	}
+	if len(empty) > 0 {
+		why := strings.Join(empty, ", ") + " lost their data"
+		if len(silent) > 0 {
+			why = strings.Join(silent, ", ") + " do not answer, " + why
+		}
+		return fmt.Sprintf("no member can lead: %s, and %d of %d members have to answer with theirs", why, len(voters)/2+1, len(voters))
+	}
 	return fmt.Sprintf("no member can lead: %s do not answer, and %d of %d members have to",
 		strings.Join(missing, ", "), len(voters)/2+1, len(voters))
 }

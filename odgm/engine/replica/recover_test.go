@@ -207,3 +207,24 @@ func TestRecoverFromAReceivedCopy(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+// TestMajorityHasEmptyDisks checks that members which answer without their data are not reported as
+// silent.
+func TestMajorityHasEmptyDisks(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 1, 3)
+		for i := range w.hosts {
+			w.start(i)
+		}
+		w.complete(3)
+		for i := range 2 {
+			w.kill(i, 0)
+			w.hosts[i].disk = vfs.NewCrashableMem()
+		}
+		for i, want := range []string{"m1 do not answer, m0 lost their data", "lead: m0, m1 lost their data"} {
+			w.start(i)
+			w.within(time.Minute, want, func() bool { return strings.Contains(w.running(2).member.status().Problem, want) })
+		}
+		w.end()
+	})
+}
