@@ -194,6 +194,9 @@ func (s *server) standBy(ctx context.Context) (*replica.Term, error) {
 	mux := healthMux(newRegistry(s.member), func(ctx context.Context) (string, error) {
 		ctx, cancel := context.WithTimeout(ctx, time.Second)
 		defer cancel()
+		if len(s.member.VoterIDs()) == 0 {
+			return "ready: this member belongs to no group yet, and waits for one that leads; see oaas grid status", s.member.Ready(ctx)
+		}
 		return "ready: another member leads", s.member.Ready(ctx)
 	})
 	s.memberRoutes(mux)
