@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -42,6 +43,7 @@ const (
 	memberOK       = "ok"
 	memberDrained  = "drained"
 	memberReceives = "receives all data"
+	memberWaits    = "waits for a leader"
 	memberAway     = "does not answer"
 	memberLeaves   = "is being removed"
 	memberCutOff   = "not connected to Zenoh"
@@ -66,6 +68,8 @@ func describeMembers(class string, all []replica.Status, dev bool) membersView {
 		case s.ID == "":
 			m.Role, m.State = "", memberAway
 			away = append(away, s.Name)
+		case !s.Voter && v.Leader == "":
+			m.State = memberWaits
 		case !s.Voter:
 			m.State = memberReceives
 		case s.Unreachable:
@@ -92,6 +96,9 @@ func whatToDo(all []replica.Status, away []string, leader string, dev bool) stri
 	if dev && len(away) > 0 {
 		start = "start it with: oaas grid start " + away[0]
 	}
+	if leader == "" {
+		return withoutLeader(all, away, start, dev)
+	}
 	var problem, alone string
 	voters := 0 // members that decide, according to the leader
 	for _, s := range all {
@@ -107,24 +114,56 @@ func whatToDo(all []replica.Status, away []string, leader string, dev bool) stri
 	}
 	running := len(all) - len(away)
 	switch {
-	case len(away) == 0 && problem != "":
-		return problem
-	case len(away) == 0 && leader == "":
-		return "no member leads; wait for the election, which takes some seconds"
 	case len(away) == 0:
-		return ""
-	case leader != "" && alone != "" && voters <= running:
+		return problem
+	case alone != "" && voters <= running:
 		return fmt.Sprintf("%s has gone on without the others since its recovery; start %s with empty data folders", alone, strings.Join(away, " and "))
-	case 2*running <= len(all):
-		todo := fmt.Sprintf("%d of %d members are missing, so there is no majority, and all requests fail; %s", len(away), len(all), start)
-		if at := slices.IndexFunc(all, func(s replica.Status) bool { return s.ID != "" }); at >= 0 && !dev {
-			todo += "; if they are lost for good: oaas grid recover " + all[at].Name
-		}
-		return todo
-	case 2*(running-1) <= len(all):
+	case 2*running <= len(all) && (voters == 0 || 2*voting(all) <= voters): // the leader has not noticed it yet
+		return withoutLeader(all, away, start, dev)
+	}
+	if voters == 0 { // another member was asked
+		voters = voting(all) + len(away)
+	}
+	if 2*(voting(all)-1) <= voters {
 		return "if another member fails, there is no majority; " + start
 	}
 	return start
+}
+
+// voting returns the number of members that answer and decide. New members, and those that have
+// lost their data, decide only after a leader has sent them everything.
+func voting(all []replica.Status) (n int) {
+	for _, s := range all {
+		if s.ID != "" && s.Voter {
+			n++
+		}
+	}
+	return n
+}
+
+// withoutLeader is like whatToDo if no member leads. start is the advice to start those that are
+// away.
+func withoutLeader(all []replica.Status, away []string, start string, dev bool) string {
+	var latest replica.Status // has the latest changes, so the group can be recovered from it
+	problem := ""
+	for _, s := range all {
+		if s.Member && (s.LastTerm > latest.LastTerm || s.LastTerm == latest.LastTerm && s.Last >= latest.Last) {
+			latest = s
+		}
+		problem = cmp.Or(problem, s.Problem)
+	}
+	todo := cmp.Or(latest.Problem, problem, "no member leads; wait for the election, which takes some seconds")
+	lost := latest.Problem != "" // a member of a group without a leader reports only a missing majority
+	if 2*len(away) >= len(all) {
+		todo, lost = fmt.Sprintf("%d of %d members are missing, so there is no majority, and all requests fail", len(away), len(all)), latest.Member
+	}
+	if len(away) > 0 {
+		todo += "; " + start
+	}
+	if lost && !dev {
+		todo += "; if their data is lost for good: oaas grid recover " + latest.Name
+	}
+	return todo
 }
 
 func (a *app) members() *cobra.Command {
@@ -172,6 +211,7 @@ func (a *app) printMembers(ctx context.Context, grids []memberGrid) error {
 	}{[]membersView{}}
 	rows := [][]string{{"MEMBER", "ROLE", "STATE", "BEHIND"}}
 	var todo []string
+	var down error
 	for _, g := range grids {
 		all, err := g.status(ctx)
 		if err != nil {
@@ -179,9 +219,12 @@ func (a *app) printMembers(ctx context.Context, grids []memberGrid) error {
 		}
 		v := describeMembers(g.class, all, g.dev)
 		view.Grids = append(view.Grids, v)
+		if v.Leader == "" && 2*voting(all) <= len(all) { // else one is being elected
+			down = errors.New("no member leads, and too few can vote")
+		}
 		for _, m := range v.Members {
 			behind := ""
-			if m.Role == "copy" {
+			if m.Role == "copy" && v.Leader != "" {
 				behind = strconv.FormatUint(m.Behind, 10)
 			}
 			rows = append(rows, []string{m.Name, m.Role, m.State, behind})
@@ -190,12 +233,12 @@ func (a *app) printMembers(ctx context.Context, grids []memberGrid) error {
 			todo = append(todo, strings.TrimPrefix(v.Class+": "+v.Todo, ": "))
 		}
 	}
-	return a.print(view, func() {
+	return cmp.Or(a.print(view, func() {
 		a.table(rows)
 		for _, text := range todo {
 			fmt.Fprintf(a.Out, "\n→ %s\n", text)
 		}
-	})
+	}), down)
 }
 
 // orderedView is the result of an order to a member, as -o json prints it.

@@ -42,7 +42,7 @@ func TestGrid(t *testing.T) {
 	run(exitOK, "", "object set shop.cart alice total=5")
 	run(exitOK, "total", "object get shop.cart alice --stale") // until node 1 has it
 	run(exitOK, `"member": "3"`, "grid kill 3 -o json")
-	run(exitOK, "→ 2 of 3 members are missing, so there is no majority, and all requests fail; start it with: oaas grid start 2", "grid status")
+	run(exitFailed, "→ 2 of 3 members are missing, so there is no majority, and all requests fail; start it with: oaas grid start 2", "grid status")
 	run(exitFailed, "2 of 3 nodes are stopped", "object get shop.cart alice")
 	run(exitFailed, "2 of 3 nodes are stopped: 2, 3; without a majority, all requests fail", "doctor")
 	run(exitOK, "total", "object get shop.cart alice --stale")
@@ -140,6 +140,58 @@ func TestGridOfCluster(t *testing.T) {
 			if !strings.Contains(done.out+done.err, part) {
 				t.Errorf("oaas grid %s: no %q in\n%s%s", c.line, part, done.out, done.err)
 			}
+		}
+	}
+}
+
+// TestGridAdvice shows members of which some answer, but do not vote.
+func TestGridAdvice(t *testing.T) {
+	const lacking = "no member can lead: as the member says"
+	away := func(name string) replica.Status { return replica.Status{Name: name} }
+	empty := func(name string) replica.Status { return replica.Status{Name: name, ID: name} }
+	voter := func(name, leader, problem string, last uint64) replica.Status {
+		return replica.Status{Name: name, ID: name, Member: true, Voter: true, Term: 1, Leader: leader, Problem: problem, Last: last}
+	}
+	for what, c := range map[string]struct {
+		all  []replica.Status
+		code int
+		want string
+	}{
+		"new members": {
+			[]replica.Status{away("a1"), away("a2"), voter("a3", "", lacking, 5), empty("a4"), empty("a5")},
+			exitFailed, "→ " + lacking + "; start a1 and a2; if their data is lost for good: oaas grid recover a3\n",
+		},
+		"before the members have noticed": {
+			[]replica.Status{voter("a1", "", "", 5), empty("a2"), away("a3")}, exitFailed, "→ no member leads",
+		},
+		"two empty disks": {
+			[]replica.Status{empty("a1"), empty("a2"), voter("a3", "", lacking, 5)},
+			exitFailed, "→ " + lacking + "; if their data is lost for good: oaas grid recover a3\n",
+		},
+		"no group yet": {
+			[]replica.Status{{Name: "a1", ID: "1", HasData: true, Problem: "still missing: a3"}, empty("a2"), away("a3")},
+			exitFailed, "→ still missing: a3; start a3\n",
+		},
+		"the latest copy": {
+			[]replica.Status{voter("a1", "", lacking, 4), voter("a2", "", lacking, 5), away("a3"), away("a4"), away("a5")},
+			exitFailed, "oaas grid recover a2\n",
+		},
+		"a leader and new members": {
+			[]replica.Status{away("a1"), voter("a2", "a2", "", 5), voter("a3", "a2", "", 5), empty("a4"), empty("a5")},
+			exitOK, "→ if another member fails, there is no majority; start a1\n",
+		},
+	} {
+		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if r.URL.Path != "/members" {
+				http.NotFound(w, r)
+			} else if err := json.NewEncoder(w).Encode(c.all); err != nil {
+				t.Error(err)
+			}
+		}))
+		done := command(t, "", nil, "grid", "status", "--url", server.URL)
+		server.Close()
+		if done.code != c.code || !strings.Contains(done.out, c.want) || c.code == exitFailed && strings.Contains(done.out, memberReceives) {
+			t.Errorf("%s: exit %d, want %d and %q\n%s%s", what, done.code, c.code, c.want, done.out, done.err)
 		}
 	}
 }
