@@ -160,3 +160,18 @@ func TestSharedVariable(t *testing.T) {
 		}
 	}
 }
+
+// TestBoundsOfDurations checks that errors show the bounds of durations as durations.
+func TestBoundsOfDurations(t *testing.T) {
+	var d time.Duration
+	for text, f := range map[string]*Field{
+		"want a duration of at least 1m0s, or a number of seconds":    New(&d, "--every", "").From(int64(time.Minute)),
+		"want a duration such as 30s, or a number of seconds above 0": New(&d, "--every", "").From(1),
+		"want a duration from 1s to 1h0m0s, or a number of seconds":   New(&d, "--every", "").From(int64(time.Second)).UpTo(int64(time.Hour)),
+	} {
+		err := List{f}.Load([]string{"--every", "0"}, func(string) (string, bool) { return "", false })
+		if err == nil || !strings.HasSuffix(err.Error(), text) {
+			t.Errorf("got %v, want %q", err, text)
+		}
+	}
+}

@@ -91,7 +91,7 @@ func (f *Field) parse(text string, millis bool) (want Want) {
 			units, unit = "milliseconds", time.Millisecond
 		}
 		*v, err = Duration(text, unit)
-		return f.within(int64(*v), err, "a duration such as 30s, or a number of "+units)
+		return f.withinDuration(*v, err, units)
 	default:
 		n := reflect.ValueOf(v).Elem()
 		i, err := strconv.ParseInt(text, 10, n.Type().Bits())
@@ -127,6 +127,20 @@ func (f *Field) within(n int64, err error, want string) Want {
 		want = fmt.Sprintf("%s above %d", want, f.least-1)
 	}
 	return Want(want)
+}
+
+// withinDuration is like within for a duration, whose bounds are in nanoseconds.
+func (f *Field) withinDuration(d time.Duration, err error, units string) Want {
+	least, most := time.Duration(f.least), time.Duration(f.most)
+	want := f.within(int64(d), err, "a duration such as 30s, or a number of "+units)
+	switch {
+	case want == "":
+	case most < math.MaxInt64:
+		want = Want(fmt.Sprintf("a duration from %s to %s, or a number of %s", least, most, units))
+	case least > 1:
+		want = Want(fmt.Sprintf("a duration of at least %s, or a number of %s", least, units))
+	}
+	return want
 }
 
 // Duration parses a duration such as 30s or 7d, or a number of units. Durations of more than 146 years
