@@ -67,6 +67,9 @@ func (e *lostError) of(class string) error { return unavailable("class %s: %s", 
 // key returns the key of a partition. A request for a partition that does not exist goes to the
 // first one, whose grid returns the proper error.
 func (s *served) key(partition uint32) (zenoh.KeyExpr, error) {
+	if s.contested { // a router could select the other node
+		return nodeKey(s.node)
+	}
 	if int(partition) >= len(s.keys) {
 		partition = 0
 	}
@@ -107,12 +110,16 @@ func (c *Client) query(ctx context.Context, key zenoh.KeyExpr, to *served, req *
 	if cancels {
 		cancel = func() { c.cancel(to.node, req.Number) }
 	}
+	var moved <-chan struct{} // stays nil if only this node can answer the request
+	if to != nil && c.patience > 0 && (recognized(req) || repeatable(to, req)) {
+		moved = to.moved
+	}
 	if to != nil && len(payload) <= maxDirect {
 		if d := to.line.Load(); d != nil {
 			// an error means that nothing was sent
 			if number, answers, err := d.ask(payload); err == nil {
 				defer d.take(number)
-				res, replied, err := await(ctx, c, answers, func() {
+				res, replied, err := await(ctx, c, answers, moved, func() {
 					if cancels && d.cancel(number, req.Number) != nil {
 						cancel()
 					}
@@ -133,10 +140,14 @@ func (c *Client) query(ctx context.Context, key zenoh.KeyExpr, to *served, req *
 		return nil, outcome(err)
 	}
 	if !cancels {
-		r, replied := <-replies
-		return response(r, replied)
+		select {
+		case r, replied := <-replies:
+			return response(r, replied)
+		case <-moved:
+			return answered(nil, false)
+		}
 	}
-	r, replied, err := await(ctx, c, replies, cancel)
+	r, replied, err := await(ctx, c, replies, moved, cancel)
 	if err != nil {
 		return nil, err
 	}
@@ -144,11 +155,13 @@ func (c *Client) query(ctx context.Context, key zenoh.KeyExpr, to *served, req *
 }
 
 // await waits for the answer to a request that may take long. It notifies the grid with cancel if the
-// caller gives up.
-func await[T any](ctx context.Context, c *Client, answers <-chan T, cancel func()) (answer T, replied bool, err error) {
+// caller gives up. When moved is closed, the request counts as lost.
+func await[T any](ctx context.Context, c *Client, answers <-chan T, moved <-chan struct{}, cancel func()) (answer T, replied bool, err error) {
 	select {
 	case answer, replied = <-answers:
 		return answer, replied, nil
+	case <-moved:
+		return answer, false, nil
 	case <-ctx.Done():
 	case <-c.ctx.Done():
 		return answer, false, fault.New(fault.Unavailable, "the platform is stopping")

@@ -66,13 +66,14 @@ type Client struct {
 	known   chan struct{} // closed when the nodes that existed at the start are known
 	knowing sync.Once
 
-	mu       sync.Mutex
-	closed   bool
-	nodes    map[string]*node
-	first    map[string]bool // nodes from the start whose classes are not known yet
-	existing map[string]bool // classes that are announced to exist, whether or not a grid serves them
-	watchers map[string]*watcher
-	waiting  map[string]int // number of waiting requests, by class
+	mu            sync.Mutex
+	closed        bool
+	announcements uint64 // number of times that nodes have reported their classes
+	nodes         map[string]*node
+	first         map[string]bool // nodes from the start whose classes are not known yet
+	existing      map[string]bool // classes that are announced to exist, whether or not a grid serves them
+	watchers      map[string]*watcher
+	waiting       map[string]int // number of waiting requests, by class
 }
 
 // node is a process with a server.
@@ -80,6 +81,7 @@ type node struct {
 	generations map[uint64]bool // of its current tokens; empty if the node is unavailable
 	forget      *time.Timer     // runs while the node is unavailable
 	learned     uint64          // generation whose classes are known
+	announced   uint64          // Client.announcements when they became known
 	classes     map[string]odgm.Class
 	address     string                 // for lines, or ""
 	line        atomic.Pointer[direct] // nil if there is none
@@ -105,6 +107,10 @@ type served struct {
 	line *atomic.Pointer[direct]
 	gone time.Time
 	keys []atomic.Pointer[zenoh.KeyExpr]
+	// contested reports that another node still announces the class, such as a leader that hangs.
+	contested bool
+	// moved is closed when another node takes the class over while this one still announces it.
+	moved chan struct{}
 }
 
 // learnTime is how long a node may take to return its classes before it is asked again.
@@ -348,7 +354,8 @@ func (c *Client) learned(id string, generation uint64, classes map[string]odgm.C
 	if n == nil || n.learned >= generation {
 		return
 	}
-	n.learned, n.classes, n.address = generation, classes, address
+	c.announcements++
+	n.learned, n.announced, n.classes, n.address = generation, c.announcements, classes, address
 	c.log.Info("grid serves", "node", id, "classes", strings.Join(slices.Sorted(maps.Keys(classes)), ", "))
 	c.rebuild()
 	c.connect(id, n)
@@ -368,11 +375,13 @@ func (c *Client) forget(id string, n *node) {
 }
 
 // rebuild builds a new table from the classes of all nodes. The classes of an unavailable node stay
-// in the table, without a node, until another node serves them. The caller holds mu.
+// in the table, without a node, until another node serves them. Of several nodes with a class, the
+// one that has announced it last serves it. The caller holds mu.
 func (c *Client) rebuild() {
 	old := c.table.Load()
 	t := newTable()
-	for _, id := range slices.Sorted(maps.Keys(c.nodes)) {
+	lastFirst := func(a, b string) int { return cmp.Compare(c.nodes[b].announced, c.nodes[a].announced) }
+	for _, id := range slices.SortedFunc(maps.Keys(c.nodes), lastFirst) {
 		n := c.nodes[id]
 		for name, spec := range n.classes {
 			by := id
@@ -381,11 +390,12 @@ func (c *Client) rebuild() {
 			}
 			if have := t.classes[name]; have != nil && (have.node != "" || by == "") {
 				if by != "" {
-					c.log.Warn("two grids serve the same class; calls go to either of them", "class", name, "nodes", have.node+", "+by)
+					have.contested = true
+					c.log.Warn("two grids serve the same class; calls go to the first of them", "class", name, "nodes", have.node+", "+by)
 				}
 				continue
 			}
-			s := &served{spec: spec, node: by, line: &n.line, gone: time.Now()}
+			s := &served{spec: spec, node: by, line: &n.line, gone: time.Now(), moved: make(chan struct{})}
 			was := old.classes[name]
 			if was != nil && len(was.keys) == spec.Partitions {
 				s.keys = was.keys
@@ -394,6 +404,9 @@ func (c *Client) rebuild() {
 			}
 			if was != nil && was.node == "" {
 				s.gone = was.gone
+			}
+			if was != nil && was.node == by {
+				s.moved = was.moved
 			}
 			t.classes[name] = s
 		}
@@ -408,12 +421,23 @@ func (c *Client) rebuild() {
 	}
 	c.table.Store(t)
 	close(old.replaced)
+	for name, s := range t.classes {
+		// A node that stops withdraws its token first, and still answers its running requests.
+		if was := old.classes[name]; was != nil && was.node != s.node && s.contested && c.announces(was.node) {
+			close(was.moved)
+		}
+	}
 	for name, w := range c.watchers {
 		if _, err := c.watchable(name); err != nil {
 			delete(c.watchers, name)
 			w.end(err)
 		}
 	}
+}
+
+// announces reports whether a node has a token. The caller holds mu.
+func (c *Client) announces(id string) bool {
+	return c.nodes[id] != nil && len(c.nodes[id].generations) > 0
 }
 
 // superseded reports whether other nodes serve all classes of an unavailable node.
