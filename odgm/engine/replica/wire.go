@@ -208,6 +208,45 @@ func (c watched) Write(data []byte) (int, error) {
 type limited struct {
 	*raft.NetworkTransport
 	journal *journal
+	inbox   chan raft.RPC // for raft's main loop
+}
+
+// newLimited returns the transport for raft. It ends with the wire.
+func newLimited(transport *raft.NetworkTransport, m *Member) limited {
+	t := limited{transport, m.journal, make(chan raft.RPC, 1)}
+	m.wire.running.Go(func() {
+		for {
+			select {
+			case <-m.wire.stopped:
+				return
+			case rpc := <-transport.Consumer():
+				select {
+				case <-m.wire.stopped:
+					return
+				case t.inbox <- rpc:
+				}
+			}
+		}
+	})
+	return t
+}
+
+// Consumer implements raft.Transport.
+func (t limited) Consumer() <-chan raft.RPC { return t.inbox }
+
+// SetHeartbeatHandler implements raft.Transport. Raft's handler would change the term beside its
+// main loop, which then writes the entries of a replaced leader with the term of the next one. So
+// the main loop gets heartbeats too. They are answered at once, as it may wait for the disk, and the
+// leader takes nothing from the answer but that there is one.
+func (t limited) SetHeartbeatHandler(func(raft.RPC)) {
+	t.NetworkTransport.SetHeartbeatHandler(func(rpc raft.RPC) {
+		select {
+		case t.inbox <- raft.RPC{Command: rpc.Command, RespChan: make(chan raft.RPCResponse, 1)}:
+		default: // the main loop is busy, and another heartbeat follows
+		}
+		beat := rpc.Command.(*raft.AppendEntriesRequest)
+		rpc.Respond(&raft.AppendEntriesResponse{RPCHeader: raft.RPCHeader{ProtocolVersion: beat.ProtocolVersion}, Term: beat.Term, Success: true}, nil)
+	})
 }
 
 // expecting returns the address for [wire.Dial].

@@ -1,0 +1,77 @@
+package replica
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/hashicorp/raft"
+)
+
+// started returns a world whose members all have everything, and the one that leads.
+func started(t *testing.T, size int) (w *world, leader int) {
+	w = newWorld(t, 1, size)
+	for i := range w.hosts {
+		w.start(i)
+	}
+	return w, w.complete(size)
+}
+
+// isolate has nothing arrive at a host, or from it.
+func (w *world) isolate(i int) {
+	for other := range w.hosts {
+		w.setCut(i, other, other != i)
+		w.setCut(other, i, other != i)
+	}
+}
+
+// headerOf returns the header of the messages of a member.
+func headerOf(m *Member) raft.RPCHeader {
+	return raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(m.id), Addr: []byte(m.wire.address)}
+}
+
+// TestHeartbeatOfTheNextLeader has a heartbeat be the first that a leader hears of the next one, just
+// before it commits. Its entry must not pass for one of the next leader.
+func TestHeartbeatOfTheNextLeader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, first := started(t, 3)
+		defer w.end()
+		old, next := w.running(first).member, w.running((first+1)%3).member
+		e := open(t, w.term(first), "shop.cart/0")
+		w.isolate(first)
+		next.stand()
+		if err := set(open(t, w.term((first+1)%3), "shop.cart/0"), "k", "acknowledged"); err != nil {
+			t.Error(err)
+		}
+		beat := &raft.AppendEntriesRequest{RPCHeader: headerOf(next), Term: next.raft.CurrentTerm()}
+		if err := old.transport.AppendEntries(old.id, expecting(old.id, ""), beat, &raft.AppendEntriesResponse{}); err != nil {
+			t.Error(err)
+		}
+		if err := set(e, "other", "refused"); err == nil {
+			t.Error("a leader that was replaced has committed")
+		}
+		w.heal()
+		w.complete(3)
+		if !w.sameCopies() {
+			t.Error("the copies differ")
+		}
+	})
+}
+
+// TestHeartbeatsPassASlowDisk has the disks of the others take longer than the leader waits for a
+// sign of them.
+func TestHeartbeatsPassASlowDisk(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, leader := started(t, 3)
+		defer w.end()
+		term := w.term(leader)
+		for _, other := range []int{leader + 1, leader + 2} {
+			w.running(other % 3).slow.Store(int64(4 * defaultPatience))
+		}
+		for range 3 {
+			if err := set(open(t, term, "shop.cart/0"), "k", "value"); err != nil {
+				t.Error(err)
+			}
+		}
+	})
+}
