@@ -75,3 +75,32 @@ func TestHeartbeatsPassASlowDisk(t *testing.T) {
 		}
 	})
 }
+
+// TestCrashWithinAVote ends a member after it has recorded the term of a vote, but not the
+// candidate. The candidate of an earlier vote must not get this one with a log that lacks commits.
+func TestCrashWithinAVote(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, leader := started(t, 3)
+		defer w.end()
+		voter, earlier := (leader+1)%3, headerOf(w.running((leader+2)%3).member)
+		m := w.running(voter).member
+		term := m.raft.CurrentTerm() + 1
+		w.isolate(voter)
+		for _, err := range []error{
+			m.journal.Set([]byte("LastVoteCand"), earlier.Addr),
+			m.journal.SetUint64([]byte("CurrentTerm"), term), m.journal.SetUint64([]byte("LastVoteTerm"), term),
+		} {
+			if err != nil {
+				t.Error(err)
+			}
+		}
+		w.kill(voter, 0)
+		w.start(voter)
+		m = w.running(voter).member
+		var answer raft.RequestVoteResponse
+		err := m.transport.RequestVote(m.id, expecting(m.id, ""), &raft.RequestVoteRequest{RPCHeader: earlier, Term: term, LastLogIndex: 1, LastLogTerm: 1}, &answer)
+		if err != nil || answer.Granted {
+			t.Errorf("a candidate that lacks commits has the vote: %v, %v", answer.Granted, err)
+		}
+	})
+}

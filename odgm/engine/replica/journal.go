@@ -285,7 +285,16 @@ func stableKey(key []byte) []byte { return append([]byte{tagStable}, key...) }
 // it acknowledges any to the next leader.
 func (j *journal) Set(key, value []byte) error {
 	j.writing <- struct{}{}
-	err := j.update(func(tx engine.Tx) error { return tx.Put(stableKey(key), value) })
+	err := j.update(func(tx engine.Tx) error {
+		// Raft records the candidate of a vote after its term. After a crash in between, it would
+		// vote for the earlier candidate, without a look at that one's log.
+		if string(key) == "LastVoteTerm" {
+			if err := tx.Delete(stableKey([]byte("LastVoteCand"))); err != nil {
+				return err
+			}
+		}
+		return tx.Put(stableKey(key), value)
+	})
 	<-j.writing
 	if err != nil && !errors.Is(err, engine.ErrClosed) {
 		<-j.abandoned
