@@ -104,3 +104,24 @@ func TestCrashWithinAVote(t *testing.T) {
 		}
 	})
 }
+
+// TestMemberCountsAsSoonAsItIsBack starts a member that was away for long, and stops another one, as
+// an upgrade does.
+func TestMemberCountsAsSoonAsItIsBack(t *testing.T) {
+	for _, away := range []time.Duration{time.Minute, time.Minute + 5*time.Second} {
+		synctest.Test(t, func(t *testing.T) {
+			w, leader := started(t, 3)
+			defer w.end()
+			e := open(t, w.term(leader), "shop.cart/0")
+			w.kill((leader+1)%3, 100)
+			time.Sleep(away)
+			w.start((leader + 1) % 3)
+			w.within(time.Minute, "it is ready", func() bool { return w.running((leader+1)%3).member.Ready(t.Context()) == nil })
+			w.quit((leader + 2) % 3)
+			begun := time.Now()
+			if err := set(e, "k", "value"); err != nil || time.Since(begun) > defaultPatience {
+				t.Errorf("a write takes %v: %v", time.Since(begun), err)
+			}
+		})
+	}
+}

@@ -188,7 +188,7 @@ func Open(cfg Config) (_ *Member, err error) {
 	})
 	transport.TimeoutScale = 64 << 20 // a copy of everything has 10 s for this many bytes
 	m.transport = transport
-	if m.raft, err = raft.NewRaft(m.raftConfig(), m.machine, m.journal, m.journal, snapshots{m.machine}, newLimited(transport, m)); err != nil {
+	if m.raft, err = raft.NewRaft(m.raftConfig(), m.machine, m.journal, m.journal, snapshots{m.machine}, newLimited(transport, m, &started)); err != nil {
 		return nil, errors.Join(err, transport.Close())
 	}
 	started.Store(m.raft)

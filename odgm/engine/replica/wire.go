@@ -8,8 +8,10 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -209,11 +211,19 @@ type limited struct {
 	*raft.NetworkTransport
 	journal *journal
 	inbox   chan raft.RPC // for raft's main loop
+	pause   time.Duration // before entries are sent again
+	// leads reports whether this member leads another one in a term of raft.
+	leads func(id raft.ServerID, term uint64) bool
 }
 
 // newLimited returns the transport for raft. It ends with the wire.
-func newLimited(transport *raft.NetworkTransport, m *Member) limited {
-	t := limited{transport, m.journal, make(chan raft.RPC, 1)}
+func newLimited(transport *raft.NetworkTransport, m *Member, started *atomic.Pointer[raft.Raft]) limited {
+	t := limited{NetworkTransport: transport, journal: m.journal, inbox: make(chan raft.RPC, 1), pause: m.cfg.Patience / 5}
+	t.leads = func(id raft.ServerID, term uint64) bool {
+		r := started.Load()
+		return r != nil && r.State() == raft.Leader && r.CurrentTerm() == term &&
+			slices.ContainsFunc(r.GetConfiguration().Configuration().Servers, func(s raft.Server) bool { return s.ID == id })
+	}
 	m.wire.running.Go(func() {
 		for {
 			select {
@@ -271,10 +281,18 @@ func shorten(args *raft.AppendEntriesRequest) *raft.AppendEntriesRequest {
 }
 
 // AppendEntries implements raft.Transport. Other members must not apply what this one could still
-// forget.
+// forget. Entries are sent until they arrive: after failures, raft would pause for up to ten seconds,
+// in which a member that is back seems ready, but counts for no majority.
 func (t limited) AppendEntries(id raft.ServerID, to raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	args.LeaderCommitIndex = t.journal.onDisk(args.LeaderCommitIndex)
-	return t.NetworkTransport.AppendEntries(id, expecting(id, to), shorten(args), resp)
+	heartbeat := args.PrevLogEntry == 0 && len(args.Entries) == 0
+	for {
+		err := t.NetworkTransport.AppendEntries(id, expecting(id, to), shorten(args), resp)
+		if err == nil || heartbeat || !t.leads(id, args.Term) {
+			return err
+		}
+		time.Sleep(t.pause)
+	}
 }
 
 // RequestVote implements raft.Transport.
