@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"context"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -124,4 +125,39 @@ func TestMemberCountsAsSoonAsItIsBack(t *testing.T) {
 			}
 		})
 	}
+}
+
+// TestHandOverToAMemberThatHangs orders a member to lead that answers, but takes no entries. The grid
+// goes on, and the leader can lead again later.
+func TestHandOverToAMemberThatHangs(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, leader := started(t, 3)
+		defer w.end()
+		hanging, other := (leader+1)%3, (leader+2)%3
+		m := w.running(leader).member
+		term := w.term(leader)
+		w.running(hanging).slow.Store(int64(8 * time.Second))
+		if err := set(open(t, term, "shop.cart/0"), "k", "value"); err != nil {
+			t.Error(err)
+		}
+		for range 2 {
+			wantWords(t, "the order", m.MakeLeader(t.Context(), w.peers[hanging].Name), "member "+w.peers[hanging].Name)
+			time.Sleep(time.Millisecond)
+		}
+		if term.Ended() {
+			t.Error("the grid was stopped in vain")
+		}
+		w.running(other).member.stand()
+		w.term(other)
+		w.heal()
+		time.Sleep(time.Minute)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		if err := m.MakeLeader(ctx, m.cfg.Name); err != nil {
+			t.Error(err)
+		}
+		if _, err := m.Lead(ctx); err != nil {
+			t.Errorf("it is elected, but never serves: %v", err)
+		}
+	})
 }

@@ -236,6 +236,9 @@ type reply struct {
 	err    error
 }
 
+// answerTime is how long a member may take to answer.
+func (m *Member) answerTime() time.Duration { return 4 * m.cfg.Patience }
+
 // askAll asks all wanted members at the same time.
 func (m *Member) askAll(ctx context.Context) []reply {
 	peers := m.list.Load().peers

@@ -19,7 +19,7 @@ import (
 const leaveTime = 10 * time.Second
 
 // handOvers is how often a leader tries to hand the leadership over; raft gives up soon if the
-// other member is behind.
+// election is slow.
 const handOvers = 5
 
 // order is what one member asks another one to do.
@@ -257,6 +257,9 @@ func (m *Member) handOver(ctx context.Context, name string) error {
 	case at < 0:
 		return fault.New(fault.Unavailable, "member %s has not received all data yet", name)
 	}
+	if err := m.awaitLog(ctx, voters[at]); err != nil { // else the grid would stop in vain
+		return err
+	}
 	m.mu.Lock()
 	term := m.term
 	m.mu.Unlock()
@@ -271,9 +274,33 @@ func (m *Member) handOver(ctx context.Context, name string) error {
 	}
 	var err error
 	for range handOvers {
+		if err := m.awaitLog(ctx, voters[at]); err != nil {
+			return err
+		}
 		if err = m.raft.LeadershipTransferToServer(voters[at].ID, voters[at].Address).Error(); err == nil || m.raft.State() != raft.Leader {
 			return nil
 		}
 	}
 	return fault.Wrap(fault.Unavailable, err, "member %s is not able to lead", name)
+}
+
+// awaitLog returns when another member has the entries that this one has now, or an error after a
+// while. Raft must not hand over to a member that takes no entries: it would refuse all commits
+// until that one does, and for good if another one leads meanwhile.
+func (m *Member) awaitLog(ctx context.Context, other raft.Server) error {
+	ctx, cancel := context.WithTimeout(ctx, m.answerTime())
+	defer cancel()
+	last, lastTerm := m.last()
+	for m.raft.State() == raft.Leader {
+		s, err := m.wire.ask(ctx, nil, string(other.Address), everything)
+		if err == nil && (s.Applied >= last || s.LastTerm == lastTerm && s.Last >= last) {
+			break
+		}
+		select {
+		case <-ctx.Done():
+			return fault.New(fault.Unavailable, "member %s has not received all data yet", nameOf(other.ID))
+		case <-time.After(m.cfg.Patience / 100):
+		}
+	}
+	return nil
 }
