@@ -161,3 +161,38 @@ func TestHandOverToAMemberThatHangs(t *testing.T) {
 		}
 	})
 }
+
+// TestOrdersWhileAMemberIsSilent moves and drains leaders while a machine neither answers nor
+// refuses.
+func TestOrdersWhileAMemberIsSilent(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, leader := started(t, 5)
+		defer w.end()
+		m, next := w.running(leader).member, w.peers[(leader+1)%5].Name
+		w.isolate((leader + 2) % 5)
+		for _, order := range []string{"POST lead", "POST drain"} {
+			begun := time.Now()
+			if err := m.Order(t.Context(), next, order, ""); err != nil || time.Since(begun) > 10*time.Second {
+				t.Errorf("%s takes %v: %v", order, time.Since(begun), err)
+			}
+		}
+	})
+}
+
+// TestJoinsWhileAMemberIsSilent replaces a disk under writes, while another machine does not answer.
+func TestJoinsWhileAMemberIsSilent(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, leader := started(t, 5)
+		defer w.end()
+		e, replaced := open(t, w.term(leader), "shop.cart/0"), (leader+1)%5
+		w.isolate((leader + 2) % 5)
+		w.wipe(replaced)
+		w.start(replaced)
+		for begun := time.Now(); !w.running(replaced).member.status().Voter; time.Sleep(10 * time.Millisecond) {
+			if err := set(e, "k", "value"); err != nil || time.Since(begun) > 20*time.Second {
+				t.Errorf("after %v, the member does not decide: %v", time.Since(begun), err)
+				break
+			}
+		}
+	})
+}

@@ -239,8 +239,10 @@ type reply struct {
 // answerTime is how long a member may take to answer.
 func (m *Member) answerTime() time.Duration { return 4 * m.cfg.Patience }
 
-// askAll asks all wanted members at the same time.
+// askAll asks all wanted members at the same time, and waits for answerTime at most.
 func (m *Member) askAll(ctx context.Context) []reply {
+	ctx, cancel := context.WithTimeout(ctx, m.answerTime())
+	defer cancel()
 	peers := m.list.Load().peers
 	replies := make([]reply, len(peers))
 	done := make(chan struct{})
@@ -330,10 +332,8 @@ func (m *Member) keepMembers(ctx context.Context) {
 	ticker := time.NewTicker(m.cfg.Patience)
 	defer ticker.Stop()
 	for first := true; ; first = false {
-		asking, cancel := context.WithTimeout(ctx, 4*m.cfg.Patience)
 		asked, list := time.Now(), m.list.Load()
-		replies := m.askAll(asking)
-		cancel()
+		replies := m.askAll(ctx)
 		m.fresh.observe(asked, replies, m.machine.applied.Load())
 		m.standing.Store(standingOf(replies, m.machine.applied.Load()))
 		if ctx.Err() != nil || m.isReplaced(replies) {
@@ -539,7 +539,7 @@ func (m *Member) reconcile(replies []reply) (problem string) {
 			m.log.Info("add a member", "name", r.status.Name)
 			m.change(m.raft.AddNonvoter(raft.ServerID(r.status.ID), raft.ServerAddress(r.peer.Address), future.Index(), 0))
 			return problem
-		case actual[at].Suffrage != raft.Voter && r.status.Applied+64 >= m.machine.applied.Load():
+		case actual[at].Suffrage != raft.Voter && r.status.Applied+64 >= m.appliedWhenAsked(replies):
 			m.change(m.raft.AddVoter(actual[at].ID, actual[at].Address, future.Index(), 0))
 			return problem
 		case string(actual[at].Address) != r.peer.Address:
@@ -566,6 +566,17 @@ func (m *Member) reconcile(replies []reply) (problem string) {
 	}
 	m.leaves = unwanted(m.cfg.Name)
 	return problem
+}
+
+// appliedWhenAsked returns the last entry that this member had when the others were asked. It can
+// have many more by now, if one of them was silent.
+func (m *Member) appliedWhenAsked(replies []reply) uint64 {
+	for _, r := range replies {
+		if r.peer.Name == m.cfg.Name {
+			return r.status.Applied
+		}
+	}
+	return m.machine.applied.Load()
 }
 
 func (m *Member) change(future raft.IndexFuture) {

@@ -228,12 +228,7 @@ func (m *Member) yield(ctx context.Context, replies []reply) {
 // successor returns a member that stays, fits, and can lead instead of this one, or "". Those that
 // have most are first. One that lacks much cannot lead soon, and the grid would stop in vain.
 func (m *Member) successor(replies []reply, fits func(Status) bool) (name string) {
-	applied, own := uint64(0), uint64(0)
-	for _, r := range replies {
-		if r.peer.Name == m.cfg.Name {
-			own = r.status.Applied // when the others were asked
-		}
-	}
+	applied, own := uint64(0), m.appliedWhenAsked(replies)
 	for _, r := range replies {
 		s := r.status
 		if r.err == nil && s.Name != m.cfg.Name && s.Voter && !r.peer.Leaving && fits(s) && s.Applied > applied && s.Applied+tolerated >= own {

@@ -25,6 +25,8 @@ func (m *Member) Recover(ctx context.Context) (lost string, err error) {
 	there, missing := answering(voters, replies)
 	last, lastTerm := m.last()
 	switch {
+	case ctx.Err() != nil: // the others had no time to answer
+		return "", context.Cause(ctx)
 	case len(voters) == 0:
 		return "", errors.New("this member belongs to no group yet, so there is nothing to recover")
 	case 2*len(there) > len(voters):

@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -226,5 +227,33 @@ func TestMajorityHasEmptyDisks(t *testing.T) {
 			w.within(time.Minute, want, func() bool { return strings.Contains(w.running(2).member.status().Problem, want) })
 		}
 		w.end()
+	})
+}
+
+// TestRecoveryIsCancelled has the operator give up before the others have answered: they are not lost.
+func TestRecoveryIsCancelled(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, leader := started(t, 3)
+		defer w.end()
+		ctx, cancel := context.WithTimeout(t.Context(), time.Microsecond)
+		defer cancel()
+		w.isolate(leader)
+		if lost, err := w.running(leader).member.Recover(ctx); err == nil {
+			t.Errorf("a group with a majority was replaced: %s", lost)
+		}
+	})
+}
+
+// TestRecoverFromSilentMachines loses machines that neither answer nor refuse.
+func TestRecoverFromSilentMachines(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, leader := started(t, 3)
+		defer w.end()
+		w.isolate(leader)
+		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+		defer cancel()
+		if _, err := w.running(leader).member.Recover(ctx); err != nil || ctx.Err() != nil {
+			t.Errorf("the recovery: %v; its client: %v", err, ctx.Err())
+		}
 	})
 }

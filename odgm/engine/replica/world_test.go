@@ -194,6 +194,12 @@ func (w *world) kill(i, survived int) {
 	w.ending.Go(func() { _ = p.end() }) // what is left of it in this test has no effect
 }
 
+// wipe ends the process of a host, and gives it an empty disk.
+func (w *world) wipe(i int) {
+	w.kill(i, 0)
+	w.hosts[i].disk = vfs.NewCrashableMem()
+}
+
 // quit stops a process as an operator does.
 func (w *world) quit(i int) {
 	if p := w.running(i); p != nil {
