@@ -37,6 +37,7 @@ type journal struct {
 	fail      func(error)
 	before    func() error  // of tests
 	leads     func() bool   // whether this member leads
+	applied   func() uint64 // the last entry in the copy
 	abandoned chan struct{} // closed when nothing that raft does has an effect any more
 
 	// writing has an element while entries are stored or deleted, as raft does both at the same
@@ -62,7 +63,7 @@ func openJournal(files vfs.FS, dir string, log *slog.Logger, fail func(error)) (
 	if err != nil {
 		return nil, err
 	}
-	j := &journal{disk: disk, fail: fail, before: func() error { return nil }, leads: func() bool { return false }, abandoned: make(chan struct{}), writing: make(chan struct{}, 1)}
+	j := &journal{disk: disk, fail: fail, before: func() error { return nil }, leads: func() bool { return false }, applied: func() uint64 { return 0 }, abandoned: make(chan struct{}), writing: make(chan struct{}, 1)}
 	err = disk.View(func(r engine.Reader) error {
 		bounds, found, err := r.Get(boundsKey)
 		if found && len(bounds) == 16 {
@@ -223,6 +224,11 @@ func (j *journal) DeleteRange(from, to uint64) error {
 		first, last = 0, 0
 	case from <= first:
 		first = max(first, to+1)
+	case to >= last && from <= j.applied(): // the copy would skip the entries that replace them
+		err := fmt.Errorf("the leader lacks commits that this member has, from entry %d on, as a member was started with an old disk: "+
+			"to keep them, remove the folder %s of the others, and recover from this member; to give them up, remove its own", from, FolderName)
+		j.fail(err)
+		return err
 	case to >= last:
 		last = from - 1
 	default:

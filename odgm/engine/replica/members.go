@@ -65,8 +65,9 @@ func (m *Member) status() Status {
 	m.mu.Unlock()
 	last, lastTerm := m.last()
 	list := m.list.Load()
+	applied := m.machine.applied.Load() // before the term, so that the entry is of no later one
 	return Status{
-		Name: m.cfg.Name, ID: string(m.id), Term: m.raft.CurrentTerm(), Leader: nameOf(leader), Applied: m.machine.applied.Load(),
+		Name: m.cfg.Name, ID: string(m.id), Term: m.raft.CurrentTerm(), Leader: nameOf(leader), Applied: applied,
 		Member: m.raft.LastIndex() > 0, HasData: m.single, Group: m.machine.group(), Replaces: m.machine.text(replacedKey),
 		Wanted: ListOf(list.peers), Revision: list.revision, Belongs: m.belongs(), Last: last, LastTerm: lastTerm, Problem: problem, Drained: m.drained.Load(),
 		Unreachable: !m.cfg.Reachable(),
@@ -335,8 +336,8 @@ func (m *Member) keepMembers(ctx context.Context) {
 		asked, list := time.Now(), m.list.Load()
 		replies := m.askAll(ctx)
 		m.fresh.observe(asked, replies, m.machine.applied.Load())
-		m.standing.Store(standingOf(replies, m.machine.applied.Load()))
-		if ctx.Err() != nil || m.isReplaced(replies) {
+		m.heard.Store(&replies)
+		if ctx.Err() != nil || m.isReplaced(replies) || m.isOutdated() {
 			return
 		}
 		if first {

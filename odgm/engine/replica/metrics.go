@@ -26,29 +26,27 @@ func (m *Member) Metrics() []prometheus.Collector {
 			return leader != ""
 		}),
 		gauge("oaas_member_term", "Raft's term, which grows with each election.", func() float64 { return float64(m.raft.CurrentTerm()) }),
-		gauge("oaas_member_behind", "Commits of the leader that the copy of this member lacks.", func() float64 { return float64(m.standing.Load().behind) }),
-		gauge("oaas_members_missing", "Wanted members that do not answer this one, or have no complete copy yet.", func() float64 {
-			return float64(m.standing.Load().missing)
+		gauge("oaas_member_behind", "Commits of the leader that the copy of this member lacks.", func() float64 {
+			if leader := leaderOf(m.lastReplies()); leader != nil {
+				return max(0, float64(leader.Applied)-float64(m.machine.applied.Load()))
+			}
+			return 0
+		}),
+		gauge("oaas_members_missing", "Wanted members that do not answer this one, or have no complete copy yet.", func() (n float64) {
+			for _, r := range m.lastReplies() {
+				if !r.peer.Leaving && (r.err != nil || !r.status.Voter) {
+					n++
+				}
+			}
+			return n
 		}),
 	}
 }
 
-// standing is what a member has learned from its last questions to all members.
-type standing struct {
-	behind  uint64
-	missing int
-}
-
-// standingOf returns the standing of a member whose copy has the entries up to applied.
-func standingOf(replies []reply, applied uint64) *standing {
-	var s standing
-	for _, r := range replies {
-		if !r.peer.Leaving && (r.err != nil || !r.status.Voter) {
-			s.missing++
-		}
+// lastReplies returns what the members have answered to the last questions, if any were asked.
+func (m *Member) lastReplies() []reply {
+	if heard := m.heard.Load(); heard != nil {
+		return *heard
 	}
-	if leader := leaderOf(replies); leader != nil && leader.Applied > applied {
-		s.behind = leader.Applied - applied
-	}
-	return &s
+	return nil
 }

@@ -125,3 +125,23 @@ func (m *Member) isReplaced(replies []reply) bool {
 	}
 	return false
 }
+
+// isOutdated reports whether this member leads although another one has commits that it lacks, and
+// then fails. Raft elects no such leader, unless a member was started with an old disk.
+func (m *Member) isOutdated() bool {
+	replies := *m.heard.Load()
+	term, alone := m.raft.CurrentTerm(), len(m.voters()) == 1
+	last, group := m.raft.LastIndex(), m.machine.group()
+	if group == "" || m.raft.State() != raft.Leader || m.raft.CurrentTerm() != term {
+		return false
+	}
+	for _, r := range replies {
+		// in a later term, there may be another leader, unless no other member decides
+		if s := r.status; r.err == nil && s.Group == group && s.Applied > last && (s.Term <= term || alone) {
+			m.fail(fmt.Errorf("this member was elected with an old disk, or by a member with one, and lacks commits that %s has: "+
+				"remove the folder %s to receive them", s.Name, m.machine.dir))
+			return true
+		}
+	}
+	return false
+}

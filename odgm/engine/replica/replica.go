@@ -86,8 +86,6 @@ type Member struct {
 	single  bool          // there was data of a grid without members at the start
 	fresh   freshness
 
-	standing atomic.Pointer[standing] // for the metrics
-
 	drained atomic.Bool // see Drain
 	letGo   atomic.Bool // the group has removed this member
 	cutOff  time.Time   // since when clients do not reach this member; only used by keepMembers
@@ -102,7 +100,8 @@ type Member struct {
 	closing   bool          // guards additions to proposals
 	proposals sync.WaitGroup
 
-	asked     chan struct{} // closed when the other members have been asked once
+	heard     atomic.Pointer[[]reply] // the last answers of the members
+	asked     chan struct{}           // closed when the other members have been asked once
 	stop      context.CancelFunc
 	running   sync.WaitGroup
 	failure   sync.Once
@@ -139,7 +138,6 @@ func Open(cfg Config) (_ *Member, err error) {
 		cfg.Logger = slog.New(slog.DiscardHandler)
 	}
 	m := &Member{cfg: cfg, log: cfg.Logger.With("member", cfg.Name), notify: make(chan bool, 16), hungUp: make(chan struct{}, 1), changed: make(chan struct{}), asked: make(chan struct{})}
-	m.standing.Store(&standing{})
 	m.SetPeers(cfg.Peers, cfg.Revision)
 	if _, found := m.peer(cfg.Name); !found {
 		return nil, fmt.Errorf("member %q is not among the members %v", cfg.Name, cfg.Peers)
@@ -158,7 +156,7 @@ func Open(cfg Config) (_ *Member, err error) {
 	if m.journal, err = openJournal(cfg.files, filepath.Join(dir, "log"), m.log, m.fail); err != nil {
 		return nil, err
 	}
-	m.journal.before, m.machine.await = cfg.before, m.journal.await
+	m.journal.before, m.journal.applied, m.machine.await = cfg.before, m.machine.applied.Load, m.journal.await
 	var started atomic.Pointer[raft.Raft]
 	m.journal.leads = func() bool {
 		r := started.Load()
@@ -288,6 +286,9 @@ func (m *Member) begin(ctx context.Context) *Term {
 	select {
 	case <-m.asked: // another group may have replaced this one
 	case <-ctx.Done():
+		return nil
+	}
+	if m.isOutdated() {
 		return nil
 	}
 	result, err := m.propose(encodeEntry(0, nil))
