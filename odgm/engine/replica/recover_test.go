@@ -250,7 +250,7 @@ func TestRecoverFromSilentMachines(t *testing.T) {
 		w, leader := started(t, 3)
 		defer w.end()
 		w.isolate(leader)
-		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+		ctx, cancel := context.WithTimeout(t.Context(), orderTime)
 		defer cancel()
 		if _, err := w.running(leader).member.Recover(ctx); err != nil || ctx.Err() != nil {
 			t.Errorf("the recovery: %v; its client: %v", err, ctx.Err())
