@@ -9,6 +9,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"html"
 	"io"
 	"io/fs"
 	"net/http"
@@ -69,11 +70,14 @@ func openS3(place string, env func(string) (string, bool)) (*bucket, error) {
 	return b, nil
 }
 
-// Names in lists. They need no XML parser, as none of their letters is escaped.
+// Parts of answers, which are too simple to need an XML parser.
 var (
-	listedKey = regexp.MustCompile(`<Key>[^<]*?(chunks/[0-9a-f]{2}/[0-9a-f]{64}|backups/[0-9A-Za-z.-]+)</Key>`)
+	listedKey = regexp.MustCompile(`<Key>([^<]*)</Key>`)
 	truncated = regexp.MustCompile(`<IsTruncated>\s*true\s*</IsTruncated>`)
+	nextPage  = regexp.MustCompile(`<NextContinuationToken>([^<]+)</NextContinuationToken>`)
 	reason    = regexp.MustCompile(`<Message>([^<]*)</Message>`)
+	// ownName matches the names of a store. Others below its prefix can belong to another store.
+	ownName = regexp.MustCompile(`^(chunks/[0-9a-f]{2}/[0-9a-f]{64}|backups/[0-9A-Za-z.-]+)$`)
 )
 
 // List implements Store.
@@ -84,14 +88,19 @@ func (b *bucket) List(ctx context.Context, prefix string) (names []string, err e
 		if err != nil {
 			return nil, err
 		}
-		page := listedKey.FindAllSubmatch(text, -1)
-		for _, match := range page {
-			names = append(names, string(match[1]))
+		for _, match := range listedKey.FindAllSubmatch(text, -1) {
+			if name, found := strings.CutPrefix(html.UnescapeString(string(match[1])), b.prefix); found && ownName.MatchString(name) {
+				names = append(names, name)
+			}
 		}
-		if len(page) == 0 || !truncated.Match(text) {
+		if !truncated.Match(text) { // also a page before the last one can be empty
 			return names, nil
 		}
-		query.Set("start-after", b.prefix+names[len(names)-1])
+		token := nextPage.FindSubmatch(text)
+		if token == nil {
+			return nil, fmt.Errorf("list s3://%s/%s%s: the server has sent a part without NextContinuationToken; want one with ListObjectsV2", b.name, b.prefix, prefix)
+		}
+		query.Set("continuation-token", html.UnescapeString(string(token[1])))
 	}
 }
 

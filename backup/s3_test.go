@@ -2,8 +2,10 @@ package backup
 
 import (
 	"context"
+	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -101,5 +103,53 @@ func TestS3Refuses(t *testing.T) {
 	r := open(t, odgm.Config{}, classes...)
 	if err := r.restore(openBucket(t, "s3://backups", env), Selection{}); err == nil || !strings.Contains(err.Error(), "no complete backup") {
 		t.Errorf("restore from an empty bucket: %v", err)
+	}
+}
+
+// TestS3PlaceInAnother has the place of one grid below a folder of another place.
+func TestS3PlaceInAnother(t *testing.T) {
+	env := s3(t, 0)
+	outer, inner := openBucket(t, "s3://backups/R&D", env), openBucket(t, "s3://backups/R&D/backups/shop", env)
+	r := filled(t)
+	own := r.save(outer).Name
+	r.save(inner)
+	if names, err := Names(t.Context(), outer); err != nil || !slices.Equal(names, []string{own}) {
+		t.Errorf("backups %q, %v; want %s", names, err, own)
+	}
+}
+
+// simulatedBucket returns a bucket whose server has a handler, and a function that stops both.
+func simulatedBucket(t *testing.T, handler http.HandlerFunc) (*bucket, func()) {
+	env := map[string]string{"AWS_ACCESS_KEY_ID": "key", "AWS_SECRET_ACCESS_KEY": "secret", "AWS_ENDPOINT_URL": "http://bucket"}
+	b, err := openS3("backups", func(name string) (string, bool) { return env[name], true })
+	if err != nil {
+		t.Fatal(err)
+	}
+	transport, stop := serve(handler)
+	b.client.Transport.(*http.Transport).DialContext = transport.DialContext
+	return b, func() {
+		_ = b.Close()
+		stop()
+	}
+}
+
+// TestS3EmptyPage lists a bucket with versions, whose pages can be empty after many deletions. With
+// a part of the backups, an old one would be restored, and chunks of the others removed.
+func TestS3EmptyPage(t *testing.T) {
+	pages := map[string]string{
+		"":     "<IsTruncated>true</IsTruncated><NextContinuationToken>a+/=</NextContinuationToken><Contents><Key>backups/1.json</Key></Contents>",
+		"a+/=": "<IsTruncated>true</IsTruncated><NextContinuationToken>b&amp;</NextContinuationToken>",
+		"b&":   "<IsTruncated>false</IsTruncated><Contents><Key>backups/2.json</Key></Contents>",
+	}
+	b, stop := simulatedBucket(t, func(w http.ResponseWriter, r *http.Request) {
+		token := r.FormValue("continuation-token")
+		if token == "" && r.FormValue("start-after") != "" {
+			token = "a+/="
+		}
+		fmt.Fprintf(w, "<ListBucketResult>%s</ListBucketResult>", pages[token])
+	})
+	defer stop()
+	if names, err := Names(t.Context(), b); err != nil || !slices.Equal(names, []string{"1", "2"}) {
+		t.Errorf("backups %q, %v; want 1 and 2", names, err)
 	}
 }
