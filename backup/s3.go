@@ -63,7 +63,7 @@ func openS3(place string, env func(string) (string, bool)) (*bucket, error) {
 		return nil, fmt.Errorf("AWS_ENDPOINT_URL is %q: want a URL such as https://s3.example.org", endpoint)
 	}
 	b.client = &http.Client{
-		Transport: &http.Transport{Proxy: http.ProxyFromEnvironment, MaxIdleConnsPerHost: writers, ResponseHeaderTimeout: time.Minute, IdleConnTimeout: time.Minute},
+		Transport: &http.Transport{Proxy: http.ProxyFromEnvironment, MaxIdleConnsPerHost: writers, IdleConnTimeout: time.Minute},
 		// a signature is valid for one host
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}
@@ -156,9 +156,16 @@ func (b *bucket) once(ctx context.Context, method, name string, query url.Values
 		path += "/" + b.prefix + name
 	}
 	at.Path, at.RawPath, at.RawQuery = path, escape(path), canonicalQuery(query)
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	stalled := time.AfterFunc(silence, func() { cancel(fmt.Errorf("the server has been silent for %s", silence)) })
+	defer stalled.Stop()
 	req, err := http.NewRequestWithContext(ctx, method, at.String(), bytes.NewReader(body))
 	if err != nil {
 		return nil, false, err
+	}
+	if len(body) > 0 {
+		req.Body = io.NopCloser(progress{req.Body, stalled})
 	}
 	b.sign(req, body)
 	resp, err := b.client.Do(req)
@@ -166,7 +173,7 @@ func (b *bucket) once(ctx context.Context, method, name string, query url.Values
 		return nil, true, err
 	}
 	defer resp.Body.Close()
-	answer, err = io.ReadAll(resp.Body)
+	answer, err = io.ReadAll(progress{resp.Body, stalled})
 	switch {
 	case err != nil:
 		return nil, true, err
@@ -181,6 +188,21 @@ func (b *bucket) once(ctx context.Context, method, name string, query url.Values
 		return nil, overloaded, fmt.Errorf("the server answered %d: %s", resp.StatusCode, message)
 	}
 	return answer, false, nil
+}
+
+// silence is how long a server may neither take nor send anything before a request is repeated.
+const silence = time.Minute
+
+// progress is a reader that postpones a timer as long as it is read.
+type progress struct {
+	from    io.Reader
+	stalled *time.Timer
+}
+
+// Read implements io.Reader.
+func (p progress) Read(data []byte) (int, error) {
+	p.stalled.Reset(silence)
+	return p.from.Read(data)
 }
 
 // sign adds a signature of version 4.

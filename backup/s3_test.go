@@ -2,13 +2,17 @@ package backup
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"net/http/httptest"
 	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/rclone/gofakes3"
 	"github.com/rclone/gofakes3/s3mem"
@@ -152,4 +156,52 @@ func TestS3EmptyPage(t *testing.T) {
 	if names, err := Names(t.Context(), b); err != nil || !slices.Equal(names, []string{"1", "2"}) {
 		t.Errorf("backups %q, %v; want 1 and 2", names, err)
 	}
+}
+
+// TestS3Stalls has a server stop within a request or an answer. A scheduled backup that waited for
+// it would be the last one, and never count as failed.
+func TestS3Stalls(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
+		defer cancel()
+		b, stop := simulatedBucket(t, func(w http.ResponseWriter, r *http.Request) {
+			if r.Method == http.MethodGet {
+				_ = http.NewResponseController(w).Flush()
+			}
+			<-ctx.Done()
+		})
+		defer stop()
+		begun := time.Now()
+		if _, err := b.Read(ctx, "chunks/a"); err == nil || time.Since(begun) > patience {
+			t.Errorf("a read ends after %v: %v", time.Since(begun), err)
+		}
+		begun = time.Now()
+		if err := b.Write(ctx, "chunks/a", make([]byte, maxChunk)); err == nil || time.Since(begun) > patience {
+			t.Errorf("a write ends after %v: %v", time.Since(begun), err)
+		}
+		cancel()
+		time.Sleep(time.Second) // the server lingers on a connection with an unread request
+	})
+}
+
+// TestS3SlowLine reads and writes over a line that needs long for a chunk, but goes on.
+func TestS3SlowLine(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const step = 64 << 10
+		b, stop := simulatedBucket(t, func(w http.ResponseWriter, r *http.Request) {
+			for range maxChunk / step {
+				time.Sleep(10 * time.Second)
+				if r.Method == http.MethodGet {
+					_, _ = w.Write(make([]byte, step))
+				} else {
+					_, _ = io.CopyN(io.Discard, r.Body, step)
+				}
+			}
+		})
+		defer stop()
+		data, err := b.Read(t.Context(), "chunks/a")
+		if err := errors.Join(err, b.Write(t.Context(), "chunks/a", data)); err != nil || len(data) != maxChunk {
+			t.Errorf("%d bytes, %v", len(data), err)
+		}
+	})
 }
