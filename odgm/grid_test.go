@@ -72,7 +72,7 @@ func openGrid(t testing.TB, dir string) *Grid { return openGridWith(t, Config{Di
 
 func openGridWith(t testing.TB, cfg Config) *Grid {
 	t.Helper()
-	g, err := Open(cfg)
+	g, err := Open(replicated(t, cfg))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -9,6 +9,8 @@ import (
 	"github.com/hpcclab/oaas-go/odgm/condition"
 	"github.com/hpcclab/oaas-go/odgm/record"
 	"github.com/hpcclab/oaas-go/odgm/shard"
+
+	"github.com/hpcclab/oaas-go/odgm/engine/backend"
 )
 
 // BenchmarkWrites measures writes of 256 bytes by 64 clients to a shard with three members in this
@@ -17,7 +19,7 @@ func BenchmarkWrites(b *testing.B) {
 	g := newGroup(b, 3)
 	g.startAll()
 	_, term := g.leader()
-	e, err := term.Open("", "a.b/0")
+	e, err := term.Open(backend.Pebble, "a.b/0")
 	if err != nil {
 		b.Fatal(err)
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/hpcclab/oaas-go/api/fault"
 	"github.com/hpcclab/oaas-go/odgm/engine"
+	"github.com/hpcclab/oaas-go/odgm/engine/backend"
 	"github.com/hpcclab/oaas-go/odgm/engine/internal/overlay"
 )
 
@@ -50,9 +51,12 @@ func (t *Term) Leave() { t.end(ErrNotLeading) }
 // Number is greater than those of all earlier terms.
 func (t *Term) Number() uint64 { return t.number }
 
-// Open returns the engine with a name, such as shop.cart/3. Its kind is ignored, as all members
-// store their copies in the same way. Closing it keeps the data.
-func (t *Term) Open(_, name string) (engine.Engine, error) {
+// Open returns the engine with a name, such as shop.cart/3. All kinds are the same, as members
+// store their copies in one way. Closing it keeps the data.
+func (t *Term) Open(kind, name string) (engine.Engine, error) {
+	if err := backend.Check(kind); err != nil { // the next leader would take the class for damaged
+		return nil, err
+	}
 	return &part{term: t, prefix: partPrefix(name)}, nil
 }
 
