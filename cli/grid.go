@@ -118,6 +118,8 @@ func whatToDo(all []replica.Status, away []string, leader string, dev bool) stri
 		return problem
 	case alone != "" && voters <= running:
 		return fmt.Sprintf("%s has gone on without the others since its recovery; start %s with empty data folders", alone, strings.Join(away, " and "))
+	case voters > 0 && !slices.ContainsFunc(all, func(s replica.Status) bool { return s.ID == "" && s.Role == replica.Voter }):
+		return start // the members that decide are there
 	case 2*running <= len(all) && (voters == 0 || 2*voting(all) <= voters): // the leader has not noticed it yet
 		return withoutLeader(all, away, start, dev)
 	}

@@ -30,6 +30,10 @@ func (g *memberGrid) status(ctx context.Context) (all []replica.Status, err erro
 		all, err = c.Members(ctx)
 		return err
 	})
+	if f, answered := errors.AsType[*client.Failure](err); answered && f.Status == http.StatusConflict && len(g.pods) > 0 {
+		name := g.pods[0] // the class has one copy, unlike others on the cluster
+		return []replica.Status{{Name: name, ID: name, Leader: name, Voter: true, Role: replica.Voter}}, nil
+	}
 	return all, err
 }
 

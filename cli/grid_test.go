@@ -10,7 +10,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hpcclab/oaas-go/api/fault"
 	"github.com/hpcclab/oaas-go/auth/parts"
+	"github.com/hpcclab/oaas-go/backup"
 	"github.com/hpcclab/oaas-go/odgm/engine/replica"
 )
 
@@ -84,7 +86,8 @@ func TestGridOfCluster(t *testing.T) {
 	}
 	type object = map[string]any
 	pod := func(name string) object {
-		return object{"metadata": object{"name": name, "labels": object{"oaas.io/owner": "cart"}}, "spec": object{"containers": []object{
+		owner, _, _ := strings.Cut(name, "-")
+		return object{"metadata": object{"name": name, "labels": object{"oaas.io/owner": owner}}, "spec": object{"containers": []object{
 			{"name": "odgm", "ports": []object{{"name": "http", "containerPort": 8080}}},
 		}}}
 	}
@@ -97,18 +100,22 @@ func TestGridOfCluster(t *testing.T) {
 		answer(w, object{"resources": []object{{"name": "classruntimes", "kind": "ClassRuntime", "namespaced": true}}})
 	})
 	server.HandleFunc("GET /apis/oaas.io/v1alpha1/namespaces/shop/classruntimes", func(w http.ResponseWriter, _ *http.Request) {
-		answer(w, object{"items": []object{{"metadata": object{"name": "cart"}, "spec": object{"package_class_key": "shop.cart"}}}})
+		answer(w, object{"items": []object{{"metadata": object{"name": "cart"}, "spec": object{"package_class_key": "shop.cart"}},
+			{"metadata": object{"name": "note"}, "spec": object{"package_class_key": "shop.note"}}}})
 	})
 	server.HandleFunc("GET /api/v1/namespaces/shop/secrets/oaas-access", func(w http.ResponseWriter, _ *http.Request) {
 		answer(w, object{"data": object{"key": "a2V5IG9mIHRoZSBwYXJ0cw=="}})
 	})
 	server.HandleFunc("GET "+pods, func(w http.ResponseWriter, _ *http.Request) {
-		answer(w, object{"items": []object{pod("cart-odgm-1"), pod("cart-odgm-0"), {"metadata": object{"name": "fn", "labels": object{"oaas.io/owner": "cart"}}}}})
+		answer(w, object{"items": []object{pod("cart-odgm-1"), pod("cart-odgm-0"), pod("note-odgm-0"), {"metadata": object{"name": "fn", "labels": object{"oaas.io/owner": "cart"}}}}})
 	})
 	server.HandleFunc(pods+"/{pod}/proxy/", func(w http.ResponseWriter, _ *http.Request) {
 		http.Error(w, "error trying to reach service", http.StatusBadGateway)
 	})
 	server.HandleFunc("GET "+pods+"/cart-odgm-1:8080/proxy/members", func(w http.ResponseWriter, _ *http.Request) { answer(w, all) })
+	server.HandleFunc("GET "+pods+"/note-odgm-0:8080/proxy/members", func(w http.ResponseWriter, _ *http.Request) {
+		backup.Refuse(w, fault.New(fault.Conflict, "this grid keeps one copy of its data"))
+	})
 	server.HandleFunc("POST "+pods+"/cart-odgm-1:8080/proxy/members/cart-odgm-0/drain", func(w http.ResponseWriter, r *http.Request) {
 		_, path, _ := strings.Cut(r.URL.Path, "/proxy")
 		pod := httptest.NewRequest(r.Method, path, nil)
@@ -131,6 +138,7 @@ func TestGridOfCluster(t *testing.T) {
 		want []string
 	}{
 		{"status shop.cart", []string{"cart-odgm-1  leader  ok", "cart-odgm-2  copy    receives all data  5", "→ shop.cart: if another member fails, there is no majority; start cart-odgm-0"}},
+		{"status", []string{"cart-odgm-1  leader  ok", "note-odgm-0  leader  ok"}},
 		{"status shop.other", []string{"no grid of class shop.other runs in namespace shop"}},
 		{"move cart-odgm-9", []string{`there is no pod "cart-odgm-9" with a grid in namespace shop`}},
 		{"drain cart-odgm-0", []string{"member cart-odgm-0 is drained\nmember cart-odgm-1 leads"}},
@@ -193,5 +201,14 @@ func TestGridAdvice(t *testing.T) {
 		if done.code != c.code || !strings.Contains(done.out, c.want) || c.code == exitFailed && strings.Contains(done.out, memberReceives) {
 			t.Errorf("%s: exit %d, want %d and %q\n%s%s", what, done.code, c.code, c.want, done.out, done.err)
 		}
+	}
+}
+
+// TestGridThatGrows describes a leader whose new members do not run yet. It serves, and there is
+// nothing to recover.
+func TestGridThatGrows(t *testing.T) {
+	all := []replica.Status{{Name: "a1", ID: "a1", Leader: "a1", Voter: true, Role: replica.Voter, HasData: true}, {Name: "a2"}, {Name: "a3"}}
+	if v := describeMembers("", all, false); v.Leader != "a1" || v.Todo != "start a2 and a3" {
+		t.Errorf("%q leads, and the advice is %q", v.Leader, v.Todo)
 	}
 }

@@ -111,7 +111,7 @@ func (m *Member) Drain(ctx context.Context, name string, on bool) error {
 func LeaderOf(all []Status) (name string) {
 	term := uint64(0)
 	for _, s := range all { // one that was cut off may believe that it still leads
-		if s.Leader == s.Name && s.Term > term {
+		if s.Leader == s.Name && (name == "" || s.Term > term) {
 			name, term = s.Name, s.Term
 		}
 	}
