@@ -28,12 +28,12 @@ func (ns *nodes) rescue() {
 // does nothing while a node is stopped, as that one may have what the others have lost.
 func (ns *nodes) recoverOne() {
 	ids := map[string]bool{}
-	for _, n := range ns.all[:ns.wanted] {
-		m := n.running()
-		if m == nil {
+	for i, n := range ns.all { // those that are to leave may still decide
+		if m := n.running(); m != nil {
+			ids[m.ID()] = true
+		} else if i < ns.wanted {
 			return
 		}
-		ids[m.ID()] = true
 	}
 	for _, n := range ns.all[:ns.wanted] {
 		m := n.running()
