@@ -196,3 +196,24 @@ func TestJoinsWhileAMemberIsSilent(t *testing.T) {
 		}
 	})
 }
+
+// TestLogBeginsWithEntriesThatAreReplaced has a leader cut its log up to entries that it cannot
+// commit. The next leader replaces them, although the log lacks the entry before them.
+func TestLogBeginsWithEntriesThatAreReplaced(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, first := started(t, 3)
+		defer w.end()
+		term := w.term(first)
+		w.isolate(first)
+		for _, name := range []string{"shop.cart/0", "shop.cart/1"} {
+			e := open(t, term, name)
+			w.ending.Go(func() { _ = set(e, "k", "refused") }) // without a majority
+		}
+		time.Sleep(defaultPatience / 10)
+		w.cutLog(first)
+		w.running((first + 1) % 3).member.stand()
+		w.fill((first+1)%3, "later")
+		w.heal()
+		w.within(time.Minute, "the member has everything", w.sameCopies)
+	})
+}

@@ -230,6 +230,9 @@ func newLimited(transport *raft.NetworkTransport, m *Member, started *atomic.Poi
 			case <-m.wire.stopped:
 				return
 			case rpc := <-transport.Consumer():
+				if args, is := rpc.Command.(*raft.AppendEntriesRequest); is && m.followsPlace(args) {
+					args.PrevLogEntry, args.PrevLogTerm = 0, 0 // raft does not compare them then
+				}
 				select {
 				case <-m.wire.stopped:
 					return
@@ -239,6 +242,16 @@ func newLimited(transport *raft.NetworkTransport, m *Member, started *atomic.Poi
 		}
 	})
 	return t
+}
+
+// followsPlace reports whether entries follow the last one that was cut off the log. Raft would look
+// for that one in the log and refuse them, so that the member never caught up.
+func (m *Member) followsPlace(args *raft.AppendEntriesRequest) bool {
+	if first, _ := m.journal.bounds(); first != args.PrevLogEntry+1 {
+		return false
+	}
+	p, err := m.machine.place()
+	return err == nil && p.Index == args.PrevLogEntry && p.Term == args.PrevLogTerm
 }
 
 // Consumer implements raft.Transport.
