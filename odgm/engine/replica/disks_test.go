@@ -20,6 +20,7 @@ func (w *world) saveDisk(i int) (putBack func()) {
 	return func() {
 		w.kill(i, 0)
 		w.hosts[i].disk = saved
+		w.oldDisks.Store(true)
 	}
 }
 
@@ -98,9 +99,9 @@ func TestOldDiskOfTheOnlyMember(t *testing.T) {
 	})
 }
 
-// TestOldDiskInAMajority has a member with an old disk and one that was away elect a leader, while the
-// only one with all commits is stopped. That one keeps its copy for a recovery, instead of mixing it
-// with theirs.
+// TestOldDiskInAMajority has a member with an old disk and one that was away elect a leader, while
+// the only one with all commits is stopped. That one keeps its copy for a recovery, instead of
+// mixing it with theirs.
 func TestOldDiskInAMajority(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, best := started(t, 3)

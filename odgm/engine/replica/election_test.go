@@ -31,8 +31,8 @@ func headerOf(m *Member) raft.RPCHeader {
 	return raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(m.id), Addr: []byte(m.wire.address)}
 }
 
-// TestHeartbeatOfTheNextLeader has a heartbeat be the first that a leader hears of the next one, just
-// before it commits. Its entry must not pass for one of the next leader.
+// TestHeartbeatOfTheNextLeader has a heartbeat be the first that a leader hears of the next one,
+// just before it commits. Its entry must not pass for one of the next leader.
 func TestHeartbeatOfTheNextLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, first := started(t, 3)
@@ -106,8 +106,8 @@ func TestCrashWithinAVote(t *testing.T) {
 	})
 }
 
-// TestMemberCountsAsSoonAsItIsBack starts a member that was away for long, and stops another one, as
-// an upgrade does.
+// TestMemberCountsAsSoonAsItIsBack starts a member that was away for long, and stops another one,
+// as an upgrade does.
 func TestMemberCountsAsSoonAsItIsBack(t *testing.T) {
 	for _, away := range []time.Duration{time.Minute, time.Minute + 5*time.Second} {
 		synctest.Test(t, func(t *testing.T) {
@@ -127,8 +127,8 @@ func TestMemberCountsAsSoonAsItIsBack(t *testing.T) {
 	}
 }
 
-// TestHandOverToAMemberThatHangs orders a member to lead that answers, but takes no entries. The grid
-// goes on, and the leader can lead again later.
+// TestHandOverToAMemberThatHangs orders a member to lead that answers, but takes no entries. The
+// grid goes on, and the leader can lead again later.
 func TestHandOverToAMemberThatHangs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, leader := started(t, 3)
@@ -179,7 +179,8 @@ func TestOrdersWhileAMemberIsSilent(t *testing.T) {
 	})
 }
 
-// TestJoinsWhileAMemberIsSilent replaces a disk under writes, while another machine does not answer.
+// TestJoinsWhileAMemberIsSilent replaces a disk under writes, while another machine does not
+// answer.
 func TestJoinsWhileAMemberIsSilent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, leader := started(t, 5)

@@ -244,8 +244,8 @@ func newLimited(transport *raft.NetworkTransport, m *Member, started *atomic.Poi
 	return t
 }
 
-// followsPlace reports whether entries follow the last one that was cut off the log. Raft would look
-// for that one in the log and refuse them, so that the member never caught up.
+// followsPlace reports whether entries follow the last one that was cut off the log. Raft would
+// look for that one in the log and refuse them, so that the member never caught up.
 func (m *Member) followsPlace(args *raft.AppendEntriesRequest) bool {
 	if first, _ := m.journal.bounds(); first != args.PrevLogEntry+1 {
 		return false
@@ -259,8 +259,8 @@ func (t limited) Consumer() <-chan raft.RPC { return t.inbox }
 
 // SetHeartbeatHandler implements raft.Transport. Raft's handler would change the term beside its
 // main loop, which then writes the entries of a replaced leader with the term of the next one. So
-// the main loop gets heartbeats too. They are answered at once, as it may wait for the disk, and the
-// leader takes nothing from the answer but that there is one.
+// the main loop gets heartbeats too. They are answered at once, as it may wait for the disk, and
+// the leader takes nothing from the answer but that there is one.
 func (t limited) SetHeartbeatHandler(func(raft.RPC)) {
 	t.NetworkTransport.SetHeartbeatHandler(func(rpc raft.RPC) {
 		select {
@@ -294,8 +294,8 @@ func shorten(args *raft.AppendEntriesRequest) *raft.AppendEntriesRequest {
 }
 
 // AppendEntries implements raft.Transport. Other members must not apply what this one could still
-// forget. Entries are sent until they arrive: after failures, raft would pause for up to ten seconds,
-// in which a member that is back seems ready, but counts for no majority.
+// forget. Entries are sent until they arrive: after failures, raft would pause for up to ten
+// seconds, in which a member that is back seems ready, but counts for no majority.
 func (t limited) AppendEntries(id raft.ServerID, to raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	args.LeaderCommitIndex = t.journal.onDisk(args.LeaderCommitIndex)
 	heartbeat := args.PrevLogEntry == 0 && len(args.Entries) == 0

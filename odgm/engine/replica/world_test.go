@@ -34,7 +34,8 @@ type world struct {
 	room    string         // a folder on a disk with free space
 	dir     string         // the data folder of each member
 
-	revision int64 // of the list of members
+	revision int64       // of the list of members
+	oldDisks atomic.Bool // a host has got an earlier state of its disk
 
 	mu     sync.Mutex // guards the following, and the hosts
 	random *rand.Rand
@@ -98,7 +99,7 @@ func (w *world) start(i int) {
 	w.mu.Unlock()
 	var err error
 	p.member, err = Open(Config{
-		Dir: w.dir, Name: w.peers[i].Name, Peers: wanted, Revision: w.revision, Listener: p, Logger: log, OnFailure: func(error) { p.failed.Store(true) },
+		Dir: w.dir, Name: w.peers[i].Name, Peers: wanted, Revision: w.revision, Listener: p, Logger: log, OnFailure: p.fail,
 		Reachable: func() bool { return !p.hidden.Load() },
 		files:     errorfs.Wrap(disk, errorfs.InjectorFunc(p.disturb)), Dial: p.dial,
 		before: p.beforeLog,
@@ -113,6 +114,14 @@ func (w *world) start(i int) {
 	w.mu.Lock()
 	w.hosts[i].proc = p
 	w.mu.Unlock()
+}
+
+// fail records that the member has failed. It must not suspect an old disk if there is none.
+func (p *proc) fail(err error) {
+	p.failed.Store(true)
+	if strings.Contains(err.Error(), "old disk") && !p.oldDisks.Load() && !p.dead.Load() {
+		p.t.Errorf("member %d: %v", p.host, err)
+	}
 }
 
 // disturb is called before each operation of the disk.
