@@ -59,6 +59,9 @@ func (s *Source) Settings() settings.List {
 	}
 }
 
+// Open reports whether there is no source, so that the process asks nobody for a credential.
+func (s *Source) Open() bool { return s.URL == "" && s.File == "" }
+
 // Links returns what encrypts connections to other parts of the platform; nil without their key.
 func (s *Source) Links() *parts.Links { return parts.New(s.Key, s.TLSOnly) }
 
@@ -87,8 +90,15 @@ func (s *Source) Validate() error {
 // open. It refuses everybody until it has a document. While the Package Manager is away, the last one
 // holds. A file has to be there from the beginning.
 func (s *Source) Authority(ctx context.Context, logger *slog.Logger) (*Authority, error) {
-	if err := s.Validate(); err != nil || s.URL == "" && s.File == "" {
+	if err := s.Validate(); err != nil {
 		return nil, err
+	}
+	if s.Open() {
+		if s.Key != "" { // the key alone encrypts, and is easily taken for protection
+			logger.Warn("this process serves everybody without a credential, also on a protected platform: " +
+				"OAAS_ACCESS_KEY only encrypts; to protect it, set OAAS_ACCESS_URL or OAAS_ACCESS_FILE")
+		}
+		return nil, nil
 	}
 	f := &documents{Source: *s, authority: NewAuthority(Config{Logger: logger}), logger: logger}
 	if s.URL != "" {

@@ -272,6 +272,19 @@ func TestSourceSettings(t *testing.T) {
 	}
 }
 
+// A part with the key of a protected platform, but without its document, says that it is open.
+func TestKeyWithoutSource(t *testing.T) {
+	for source, warns := range map[Source]bool{{}: false, {Key: "k"}: true} {
+		var log lines
+		if a, err := source.Authority(t.Context(), slog.New(slog.NewTextHandler(&log, nil))); a != nil || err != nil {
+			t.Fatal(a, err)
+		}
+		if warns != (strings.Contains(log.text, "level=WARN") && strings.Contains(log.text, "OAAS_ACCESS_URL")) {
+			t.Errorf("%+v: the log has %q", source, log.text)
+		}
+	}
+}
+
 // lines is a log.
 type lines struct {
 	mu   sync.Mutex
