@@ -3,6 +3,7 @@ package endpoint
 import (
 	"context"
 
+	"github.com/hpcclab/oaas-go/api/fault"
 	"github.com/hpcclab/oaas-go/auth"
 	"github.com/hpcclab/oaas-go/auth/guard"
 	"github.com/hpcclab/oaas-go/broker/keys"
@@ -47,12 +48,17 @@ func (e *Endpoint) recognize(ctx context.Context, user string, beside map[string
 	case caller.Issuer == auth.OfPlatform: // it asks nobody
 		return known, nil
 	case credential == "" && !caller.Known():
-		if of, ok := e.cfg.Entrance.(sessions); ok && user != "" {
+		if user == "" {
+			return auth.With(ctx, auth.ZenohSession), nil
+		}
+		if of, ok := e.cfg.Entrance.(sessions); ok {
 			if owner := of.ZenohUser(user); owner != nil {
 				return auth.With(ctx, owner), nil
 			}
 		}
-		return auth.With(ctx, auth.ZenohSession), nil
+		// The router and the grid learn of tokens at different times.
+		return ctx, e.cfg.Entrance.Refuse(ctx, fault.New(fault.Unauthenticated,
+			"user %.64q: no valid token has this id: it has expired or was revoked; if it is new, try again in a moment", user))
 	}
 	return known, nil
 }

@@ -9,6 +9,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/hpcclab/oaas-go/api/fault"
 	"github.com/hpcclab/oaas-go/api/opackage"
 	"github.com/hpcclab/oaas-go/api/oprc"
 	"github.com/hpcclab/oaas-go/auth"
@@ -270,6 +271,23 @@ func TestUsersOfSessions(t *testing.T) {
 		}
 	case <-time.After(20 * time.Second):
 		t.Error("the wish of alice for her own lamp does not arrive")
+	}
+}
+
+// The router and the grid get the document at different times, so the router can pass on messages of
+// a token that the grid no longer knows, or not yet.
+func TestUnknownUser(t *testing.T) {
+	authority := auth.NewAuthority(auth.Config{})
+	if err := authority.Set(&auth.Document{Protected: true}); err != nil {
+		t.Fatal(err)
+	}
+	e := newGuardedRig(t, Config{}, authority).endpoint
+	if ctx, err := e.recognize(t.Context(), "revoked", nil); err == nil || fault.CodeOf(err) != fault.Unauthenticated {
+		t.Errorf("a user without a token is %s, %v", auth.From(ctx), err)
+	}
+	// The router names no user for those in its own configuration.
+	if ctx, err := e.recognize(t.Context(), "", nil); err != nil || auth.From(ctx) != auth.ZenohSession {
+		t.Errorf("a session without a user is %s, %v", auth.From(ctx), err)
 	}
 }
 
