@@ -137,6 +137,7 @@ func (c *conn) refuse(err error) {
 	c.s.metrics.refused.Inc()
 	why, ok := errors.AsType[*packet.Error](err)
 	if !ok || c.version == 0 {
+		c.auditHandshake(err)
 		_ = c.net.Close() // nobody is there to be told
 		return
 	}

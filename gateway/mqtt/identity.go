@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
-	"crypto/x509"
+	"errors"
 	"net"
 
 	"github.com/hpcclab/oaas-go/api/fault"
@@ -14,8 +14,9 @@ import (
 
 // identity is what a client proves its identity with.
 type identity struct {
-	credential  string
-	certificate *x509.Certificate // that TLS has verified, or nil
+	credential string
+	from       net.Addr // with the certificate that TLS has verified; nil if there is a credential
+	otherPage  bool     // the client is a web page of another server, for which no certificate counts
 }
 
 // identityOf returns the identity of a client. The credential is its password, or its user name if
@@ -23,13 +24,11 @@ type identity struct {
 func identityOf(hello *packet.Connection, client net.Conn) identity {
 	who := identity{credential: cmp.Or(string(hello.Password), hello.Username)}
 	if s, ok := client.(*socket); ok {
-		who.credential = cmp.Or(who.credential, s.credential)
+		who.credential, who.otherPage = cmp.Or(who.credential, s.credential), s.otherPage
 		client = s.Conn
 	}
-	if secure, ok := client.(*tls.Conn); ok {
-		if chains := secure.ConnectionState().VerifiedChains; len(chains) > 0 {
-			who.certificate = chains[0][0]
-		}
+	if who.credential == "" {
+		who.from = auth.AddrOf(client)
 	}
 	return who
 }
@@ -39,10 +38,10 @@ func (s *Server) recognize(ctx context.Context, who identity) (*auth.Caller, err
 	if s.cfg.Entrance == nil {
 		return nil, nil
 	}
-	if entrance, ok := s.cfg.Entrance.(auth.Certified); ok && who.credential == "" && who.certificate != nil {
-		return entrance.Certificate(who.certificate)
+	if who.from != nil {
+		ctx = auth.At(ctx, who.from)
 	}
-	ctx, err := s.cfg.Entrance.Recognize(ctx, who.credential, "")
+	ctx, err := auth.Recognize(ctx, s.cfg.Entrance, who.credential, "", who.otherPage)
 	if err != nil {
 		return nil, err
 	}
@@ -75,6 +74,19 @@ func (c *conn) admit(hello *packet.Connection) (err error) {
 		reason = packet.ServerBusy
 	}
 	return &packet.Error{Reason: reason, Text: err.Error()}
+}
+
+// auditHandshake has the audit log of a protected platform record an error if it is that of a
+// certificate which TLS has refused.
+func (c *conn) auditHandshake(err error) {
+	wrong, ok := errors.AsType[*tls.CertificateVerificationError](err)
+	if !ok || c.s.cfg.Entrance == nil {
+		return
+	}
+	ctx, err := c.s.cfg.Entrance.Recognize(auth.At(c.ctx, c.net.RemoteAddr()), "", "")
+	if err == nil && !auth.From(ctx).Known() { // on an open platform, everybody is known
+		_ = c.s.cfg.Entrance.Refuse(ctx, wrong) // it returns the reason
+	}
 }
 
 // followCredential ends the connection when the credential of the client does. The caller must call

@@ -1,6 +1,7 @@
 package mqtt
 
 import (
+	"context"
 	"crypto/tls"
 	"log/slog"
 	"net/http"
@@ -380,6 +381,50 @@ func TestCertificates(t *testing.T) {
 	done(t, c.Publish("iot.thermostat/t1/a", 1, false, "1"))
 	if got := p.value("iot.thermostat/t1/a"); got != "1" {
 		t.Errorf("the value is %q", got)
+	}
+}
+
+// audited is an entrance that passes on the reasons which the audit log gets.
+type audited struct {
+	auth.Certified
+	reasons chan string
+}
+
+func (a audited) Refuse(ctx context.Context, reason error) error {
+	a.reasons <- auth.AddressOf(ctx) + " " + reason.Error()
+	return reason
+}
+
+// The audit log gets certificates that are refused, by TLS or after it.
+func TestRefusedCertificates(t *testing.T) {
+	later := auth.NewAuthority(auth.Config{Now: func() time.Time { return time.Now().Add(24 * time.Hour) }})
+	if err := later.Set(&auth.Document{Protected: true}); err != nil {
+		t.Fatal(err)
+	}
+	reasons := make(chan string, 10)
+	r := newGuardedRig(t, later, func(c *Config) { c.Entrance = audited{c.Entrance.(auth.Certified), reasons} })
+	pair := func(a *authority.Authority) []tls.Certificate {
+		own, err := tls.X509KeyPair(a.Issue(t, "127.0.0.1"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		return []tls.Certificate{own}
+	}
+	a := authority.New(t)
+	l, err := tls.Listen("tcp", "127.0.0.1:0", &tls.Config{Certificates: pair(a), ClientCAs: a.Pool(), ClientAuth: tls.RequireAndVerifyClientCert})
+	if err != nil {
+		t.Fatal(err)
+	}
+	go func() { _ = r.server.Serve(l) }()
+	for want, of := range map[string]*authority.Authority{"expired": a, "unknown authority": authority.New(t)} {
+		c := old.NewClient(old.NewClientOptions().AddBroker("ssl://" + l.Addr().String()).SetProtocolVersion(4).
+			SetTLSConfig(&tls.Config{RootCAs: a.Pool(), Certificates: pair(of)}))
+		if token := c.Connect(); !token.WaitTimeout(patience) || token.Error() == nil {
+			t.Errorf("%s: the client is not refused", want)
+		}
+		if got := inTime(t, reasons, "reason"); !strings.HasPrefix(got, "127.0.0.1 ") || !strings.Contains(got, want) {
+			t.Errorf("the log gets %q, want the address and %q", got, want)
+		}
 	}
 }
 

@@ -34,7 +34,7 @@ func (s *Server) Handler(check func(*http.Request) error) http.Handler {
 			}
 			return
 		}
-		s.serve(&socket{Conn: client, in: rw.Reader, credential: credential})
+		s.serve(&socket{Conn: client, in: rw.Reader, credential: credential, otherPage: auth.OfOtherPage(r)})
 	})
 }
 
@@ -46,6 +46,7 @@ type socket struct {
 	at   int64     // place in it
 
 	credential string // of the request
+	otherPage  bool   // the request came from a web page of another server
 
 	mu sync.Mutex // held while a frame is written
 }
