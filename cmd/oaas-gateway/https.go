@@ -29,7 +29,19 @@ func (e *encrypted) settings() settings.List {
 	for _, f := range list {
 		f.Prefix = gateway.EnvPrefix
 	}
-	return list
+	return append(list, settings.New(&e.Listen, "--https",
+		"address for all protocols over TLS, such as `[::]:8443`; it overrides the port. Without a host, it has that of `--listen`").Address())
+}
+
+// onHostOf returns the address for TLS with the host of the plain one, unless it has its own: a
+// certificate must not open a gateway on loopback to other machines.
+func onHostOf(plain, secure string) string {
+	host, port, err := net.SplitHostPort(secure)
+	if err != nil || host != "" {
+		return secure
+	}
+	host, _, _ = net.SplitHostPort(plain) // the settings report a wrong one
+	return net.JoinHostPort(host, port)
 }
 
 func (e *encrypted) validate() error {

@@ -11,9 +11,11 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
+	paho "github.com/eclipse/paho.mqtt.golang"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials"
@@ -117,8 +119,8 @@ func TestHTTPS(t *testing.T) {
 	}
 }
 
-// TestClientCertificates checks that a client certificate is a credential over HTTP and gRPC, which
-// others do not need, and which the pages of other servers cannot use.
+// TestClientCertificates checks that a client certificate is a credential over HTTP, gRPC and
+// MQTT over WebSocket, which others do not need, and which the pages of other servers cannot use.
 func TestClientCertificates(t *testing.T) {
 	a, dir := authority.New(t), t.TempDir()
 	certificate, key := a.Issue(t, "127.0.0.1")
@@ -185,6 +187,19 @@ func TestClientCertificates(t *testing.T) {
 			}
 		}
 	}
+	for _, c := range []struct {
+		config   *tls.Config
+		origin   string
+		admitted bool
+	}{{anonymous, secure, false}, {known, secure, true}, {known, "localhost:1", false}} {
+		client := paho.NewClient(paho.NewClientOptions().AddBroker("wss://" + secure + mqtt.Path).SetProtocolVersion(4).
+			SetTLSConfig(c.config.Clone()).SetHTTPHeaders(http.Header{"Origin": {"https://" + c.origin}}))
+		done := client.Connect()
+		if done.Wait(); c.admitted != (done.Error() == nil) || !c.admitted && !strings.Contains(done.Error().Error(), "not Authorized") {
+			t.Errorf("MQTT, certificates %d, page of %s: %v", len(c.config.Certificates), c.origin, done.Error())
+		}
+		client.Disconnect(0)
+	}
 	// Without a grid, who is known learns that there is none.
 	for config, want := range map[*tls.Config]codes.Code{anonymous: codes.Unauthenticated, known: codes.Unavailable} {
 		conn, err := grpc.NewClient(secure, grpc.WithTransportCredentials(credentials.NewTLS(config)))
@@ -199,5 +214,20 @@ func TestClientCertificates(t *testing.T) {
 	stop()
 	if err := <-ended; err != nil {
 		t.Error(err)
+	}
+}
+
+// Authorities for clients protect nothing by themselves, and the log says so.
+func TestClientCAWithoutAccess(t *testing.T) {
+	ctx, stop := context.WithCancel(t.Context())
+	stop()
+	env := map[string]string{"HTTPS_CERT": "tls.crt", "HTTPS_KEY": "tls.key", "HTTPS_CLIENT_CA": "ca.crt", "OPRC_ZENOH_SCOUTING_MULTICAST_ENABLED": "false"}
+	var log strings.Builder
+	_ = run(ctx, &process.Environment{ // it is interrupted
+		Args: []string{"--listen", "127.0.0.1:0", "--mqtt", "127.0.0.1:0"}, Out: io.Discard, Err: &log,
+		Lookup: func(name string) (string, bool) { v, ok := env[name]; return v, ok },
+	})
+	if !strings.Contains(log.String(), "HTTPS_CLIENT_CA has no effect") {
+		t.Errorf("the log has %q", log.String())
 	}
 }

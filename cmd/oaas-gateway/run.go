@@ -90,6 +90,7 @@ func (c *config) Settings() settings.List {
 
 // Validate implements process.Config.
 func (c *config) Validate() error {
+	c.HTTPS.Listen, c.MQTT.TLS = onHostOf(c.Listen, c.HTTPS.Listen), onHostOf(c.MQTT.Listen, c.MQTT.TLS)
 	return errors.Join(c.Config.Validate(), c.HTTPS.validate(), c.MQTT.Validate(), c.Zenoh.Validate(), c.Access.Validate())
 }
 
@@ -100,6 +101,10 @@ func run(ctx context.Context, env *process.Environment) error {
 		return err
 	}
 	logger := cfg.telemetry.Logger(env.Err)
+	if cfg.HTTPS.ClientCA != "" && cfg.Access.Open() {
+		logger.Warn("this process serves everybody, also without a certificate: " +
+			"HTTPS_CLIENT_CA has no effect without OAAS_ACCESS_URL or OAAS_ACCESS_FILE")
+	}
 	return process.Serve(ctx, &cfg.telemetry, cfg.DrainTimeout, func() error { return connect(ctx, cfg, logger) })
 }
 
@@ -181,7 +186,7 @@ func serve(ctx context.Context, cfg *config, grid *guard.Grid, client *remote.Cl
 	if err != nil {
 		return err
 	}
-	if cfg.Access.URL != "" || cfg.Access.File != "" {
+	if !cfg.Access.Open() {
 		gw.Front(console.Apart) // pages of functions must not act as the user who has logged in
 	}
 	stop, err := serveMQTT(ctx, cfg, devices, gw.Stopping(), logger)

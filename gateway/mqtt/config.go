@@ -72,6 +72,8 @@ func (c *Config) Settings() settings.List {
 		settings.New((*settings.Port)(&c.Listen), "MQTT_PORT", "port for MQTT"),
 		settings.New(&c.Listen, "--mqtt", "address for MQTT, such as `127.0.0.1:1883`; it overrides the port").Address(),
 		settings.New((*settings.Port)(&c.TLS), "MQTT_TLS_PORT", "port for MQTT over TLS, if there is a certificate"),
+		settings.New(&c.TLS, "--mqtt-tls",
+			"address for MQTT over TLS, such as `[::]:8883`; it overrides the port. Without a host, it has that of `--mqtt`").Address(),
 		settings.New(&c.Certificate, "MQTT_TLS_CERT", "file with the certificate for MQTT over TLS, in PEM format"),
 		settings.New(&c.Key, "MQTT_TLS_KEY", "file with the key of the certificate"),
 		settings.New(&c.ClientCA, "MQTT_TLS_CLIENT_CA", "file with certificate authorities; if set, clients need a certificate of one of them"),
