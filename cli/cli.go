@@ -235,7 +235,7 @@ func (a *app) connect(manager bool) (*client.Client, error) {
 	}
 	a.at, c.Retries = at, a.retries
 	c.Secret, _ = a.env("OAAS_ACCESS_KEY")
-	c.Token, err = a.token()
+	c.Token, c.Renew, err = a.renewableToken()
 	return c, err
 }
 

@@ -3,6 +3,7 @@ package cli
 import (
 	"cmp"
 	"context"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"regexp"
@@ -125,6 +126,9 @@ func (a *app) hint(cmd *cobra.Command, err error) string {
 	}
 	if _, ok := errors.AsType[*client.Unreachable](err); ok {
 		return a.unreachableHint()
+	}
+	if _, ok := errors.AsType[x509.UnknownAuthorityError](err); ok {
+		return "if the authority is a private one, add its certificate to those of the system, or on Linux set SSL_CERT_FILE=ca.crt"
 	}
 	if m, ok := errors.AsType[*builder.MissingTool](err); ok {
 		return m.Install

@@ -144,7 +144,10 @@ func (a *app) chooseIssuer(ctx context.Context, platform *client.Client, f login
 	const other = "take a token that an operator has made with oaas token create: oaas login --token"
 	switch {
 	case len(names) == 0 && f.issuer == "":
-		return login, &hinted{fmt.Errorf("%s names no issuer at which to log in", platform.URL()), other}
+		return login, &hinted{
+			fmt.Errorf("%s names no issuer at which to log in", platform.URL()),
+			"an operator adds one, with its client for logins: oaas auth issuer add NAME URL --client-id CLIENT    or " + other,
+		}
 	case len(found) == 0:
 		return login, &hinted{
 			fmt.Errorf("%s does not name issuer %s", platform.URL(), f.issuer), "name the client for command lines with --client-id, or " + other,
@@ -203,7 +206,12 @@ func (a *app) logInByBrowser(ctx context.Context, i *provider, port int) (*oauth
 		_ = server.Shutdown(ctx)
 		_ = server.Close()
 	}()
-	at := i.AuthCodeURL(state, oauth2.S256ChallengeOption(verifier))
+	options := []oauth2.AuthCodeOption{oauth2.S256ChallengeOption(verifier)}
+	if slices.Contains(i.Scopes, oidc.ScopeOfflineAccess) {
+		// Issuers ignore this scope without it (OpenID Connect Core, section 11).
+		options = append(options, oauth2.SetAuthURLParam("prompt", "consent"))
+	}
+	at := i.AuthCodeURL(state, options...)
 	fmt.Fprintf(a.Err, "log in with the browser of this machine, at:\n  %s\n", at)
 	a.browse(at)
 	select {
@@ -217,9 +225,9 @@ func (a *app) logInByBrowser(ctx context.Context, i *provider, port int) (*oauth
 	}
 }
 
-// renewed returns the token of the current context. If it is over, the issuer is asked for the next
-// one. If that fails, the user is told, and the platform says what it thinks of the old one.
-func (a *app) renewed(at config.Context) string {
+// renewed returns the token of a context. If it is over, the issuer is asked for the next one. If
+// that fails, the user is told, and the platform says what it thinks of the old one.
+func (a *app) renewed(name string, at config.Context) string {
 	over := func(c config.Context) bool {
 		end := expiryOf(c.Token)
 		return c.Login != nil && c.Login.Refresh != "" && !end.IsZero() && time.Until(end) < early
@@ -232,7 +240,10 @@ func (a *app) renewed(at config.Context) string {
 	token := at.Token
 	// The file is locked meanwhile, as many issuers accept each refresh token only once.
 	err := a.updateConfig(a.cmd, func(c *config.Config) error {
-		now := c.Contexts[c.Current]
+		now := c.Contexts[name]
+		if now.URL != at.URL || now.PM != at.PM || now.Gateway != at.Gateway {
+			return fmt.Errorf("context %s has got another address", name)
+		}
 		if !over(now) { // another command was faster
 			token = now.Token
 			return nil
@@ -250,7 +261,7 @@ func (a *app) renewed(at config.Context) string {
 			return err
 		}
 		now.Token, now.Login = taken.Token, taken.Login
-		token, c.Contexts[c.Current] = now.Token, now
+		token, c.Contexts[name] = now.Token, now
 		return nil
 	})
 	if err != nil {

@@ -3,6 +3,7 @@ package cli
 import (
 	"bytes"
 	"context"
+	"fmt"
 	"io"
 	"net/http"
 	"net/http/httptest"
@@ -247,5 +248,68 @@ func TestLoginIsRefused(t *testing.T) {
 		if _, err := os.Stat(p.file); code != 1 || !strings.Contains(errs.String(), c.want) || err == nil {
 			t.Errorf("%v: %d, %s, %v", c.args, code, errs.String(), err)
 		}
+	}
+}
+
+// A stream that ends with its token goes on with the next one, which is that of its own context.
+func TestEventsRenewLogin(t *testing.T) {
+	p, bin := newPerson(t, issuer.Start(t)), t.TempDir()
+	if err := os.WriteFile(filepath.Join(bin, "xdg-open"), []byte("#!/bin/sh\n"), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	t.Setenv("PATH", bin+string(os.PathListSeparator)+os.Getenv("PATH"))
+	p.issuer.User("bob", time.Second) // so that each token is about to end
+	browse := &when{pattern: regexp.MustCompile(`at:\n  (\S+)\n`), each: func(at string) { _, _ = p.issuer.Browse(at) }} // the login reports a failure
+	if done := p.run(t, browse, []string{"DISPLAY=:1"}, "login", "--url", p.url); done.code != 0 {
+		t.Fatalf("%+v", done)
+	}
+	change := func(do func(*config.Config)) {
+		if err := config.Update(t.Context(), p.file, nil, func(c *config.Config) error { do(c); return nil }); err != nil {
+			t.Error(err)
+		}
+	}
+	requests := make(chan http.Header, 10)
+	platform := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		requests <- r.Header
+		p.issuer.User("bob", time.Hour)
+		change(func(c *config.Config) { // in another terminal
+			c.Current, c.Contexts["other"] = "other", config.Context{URL: p.url, Token: "foreign"}
+		})
+		fmt.Fprintf(w, "id: p%d\ndata: {\"object_id\":\"a\",\"version\":%[1]d}\n\n", len(requests))
+		fmt.Fprint(w, "event: error\ndata: {\"error\":{\"code\":\"UNAUTHENTICATED\",\"message\":\"it is over\"}}\n\n")
+	}))
+	defer platform.Close()
+	change(func(c *config.Config) {
+		at := c.Contexts[c.Current]
+		at.URL = platform.URL
+		c.Contexts[c.Current] = at
+	})
+	// The second token has not expired, so its end is that of the command.
+	done := p.run(t, io.Discard, nil, "events", "shop.cart")
+	if done.code != 1 || !strings.Contains(done.out, "a v2") || !strings.HasPrefix(done.err, "error: it is over") || len(requests) != 2 {
+		t.Fatalf("after %d requests: %+v", len(requests), done)
+	}
+	first, second := <-requests, <-requests
+	if token := second.Get("Authorization"); token == first.Get("Authorization") || token == "Bearer foreign" || second.Get("Last-Event-ID") != "p1" {
+		t.Errorf("the second request has %v", second)
+	}
+}
+
+// An issuer without a client is for programs; the refusal says how people can log in at it too.
+func TestLoginNeedsClient(t *testing.T) {
+	t.Parallel()
+	p := newPerson(t, issuer.Start(t))
+	if done := p.run(t, io.Discard, []string{"OAAS_TOKEN=oaas_first_0123456789abcdefghij"}, "auth", "issuer", "remove", "corp", "--url", p.url); done.code != 0 {
+		t.Fatalf("%+v", done)
+	}
+	if done := p.run(t, io.Discard, nil, "login", "--url", p.url); done.code != 1 || !strings.Contains(done.err, "oaas auth issuer add NAME URL --client-id") {
+		t.Errorf("%+v", done)
+	}
+}
+
+func TestPrivateAuthority(t *testing.T) {
+	t.Parallel()
+	if done := command(t, "", nil, "auth", "status", "--url", issuer.StartTLS(t).URL); done.code != 1 || !strings.Contains(done.err, "SSL_CERT_FILE") {
+		t.Errorf("%+v", done)
 	}
 }

@@ -114,19 +114,31 @@ func (a *app) platformURL(manager bool) (setting, error) {
 // the current context. The token of a context is only used with the addresses of that context. An
 // `oaas dev` of the user on this machine needs none of them.
 func (a *app) token() (string, error) {
+	token, _, err := a.renewableToken()
+	return token, err
+}
+
+// renewableToken is like token. For that of a context, it also returns a function that returns the
+// next one, or the same while that is not over; else nil.
+func (a *app) renewableToken() (token string, renew func() string, err error) {
 	if given, err := a.givenToken(); given != "" || err != nil {
-		return given, err
+		return given, nil, err
 	}
 	platform, err := a.platformURL(false)
 	if err != nil {
-		return "", err
+		return "", nil, err
 	}
 	own := dev.TokenFor(platform.Value)
-	at, _, err := a.current()
+	at, origin, err := a.current()
 	if _, given := a.byFlag(); given && (err != nil || !slices.Contains([]string{at.URL, at.PM, at.Gateway}, platform.Value)) {
-		return own, nil
+		return own, nil, nil
 	}
-	return cmp.Or(a.renewed(at), own), err
+	name := strings.TrimPrefix(origin, "context ") // another one may be current when the token ends
+	renew = func() string {
+		at.Token = a.renewed(name, at)
+		return cmp.Or(at.Token, own)
+	}
+	return renew(), renew, err
 }
 
 // givenToken returns $OAAS_TOKEN. It can have the output of a command that has failed.

@@ -82,12 +82,15 @@ func (c *Client) Events(ctx context.Context, w Watch, each func(*Event) error) e
 			return all(ev)
 		}
 	}
-	at, tell := "", onChange(w.OnConnection)
+	at, tell, renewal := "", onChange(w.OnConnection), renewal{c: c}
 	for {
 		r.header = map[string]string{"Accept": "text/event-stream", "Last-Event-ID": at}
-		err := c.events(ctx, r, &at, func() { tell(nil) }, each)
+		err := c.events(ctx, r, &at, func() { tell(nil); renewal.due = true }, each)
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
+		}
+		if at != "" && renewal.mends(err) {
+			continue
 		}
 		if at == "" || !isResumable(err) {
 			return err
@@ -99,6 +102,26 @@ func (c *Client) Events(ctx context.Context, w Watch, each func(*Event) error) e
 		case <-time.After(reconnectDelay):
 		}
 	}
+}
+
+// renewal replaces the token of a stream, once for each connection that the platform has accepted.
+type renewal struct {
+	c   *Client
+	due bool
+}
+
+// mends reports whether err is that of a token that has ended, and the client has got another one.
+func (r *renewal) mends(err error) bool {
+	f, ok := errors.AsType[*Failure](err)
+	if !ok || f.Code != "UNAUTHENTICATED" || !r.due || r.c.Renew == nil {
+		return false
+	}
+	next := r.c.Renew()
+	if r.due = false; next == "" || next == r.c.Token {
+		return false
+	}
+	r.c.Token = next
+	return true
 }
 
 // onChange returns a function that passes the state of a connection on if it has changed: the error

@@ -100,10 +100,11 @@ func (c *Client) Activity(ctx context.Context, follow bool, each func(activity.A
 func (c *Client) Follow(ctx context.Context, onConnection func(error), each func(activity.Activity) error) error {
 	r := request{method: http.MethodGet, path: activity.Path, query: url.Values{"follow": {"true"}}}
 	tell, connected, passed := onChange(onConnection), false, latest{has: map[activity.Activity]bool{}}
+	renewal := renewal{c: c}
 	for {
 		resp, err := c.send(ctx, r)
 		if err == nil {
-			connected = true
+			connected, renewal.due = true, true
 			tell(nil)
 			err = eachLine(ctx, c, r, resp, func(a activity.Activity) error {
 				if !passed.add(a) {
@@ -117,6 +118,9 @@ func (c *Client) Follow(ctx context.Context, onConnection func(error), each func
 		}
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
+		}
+		if renewal.mends(err) {
+			continue
 		}
 		if !connected || !isResumable(err) {
 			return err

@@ -69,7 +69,7 @@ func TestRealProvider(t *testing.T) {
 			if got := run("", io.Discard, "auth status"); !strings.Contains(got, "alice, issuer corp") || !strings.Contains(got, "developer for all packages") {
 				t.Errorf("after the login: %s", got)
 			}
-			if c, err := config.Load(file); err != nil || flow == "device" && c.Contexts[c.Current].Login.Refresh == "" {
+			if c, err := config.Load(file); err != nil || c.Contexts[c.Current].Login.Refresh == "" {
 				t.Errorf("the login cannot be renewed: %v", err)
 			}
 			run("", io.Discard, "logout")
