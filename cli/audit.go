@@ -56,11 +56,13 @@ func (a *app) showAudited(e *auth.Event) {
 		return
 	}
 	caller := e.Caller
-	if caller == "" {
-		caller = strings.TrimSpace("(not known) " + e.Address)
-	}
-	if e.Device != "" {
+	switch {
+	case e.Device != "":
 		caller = "device " + e.Device
+	case caller == "":
+		caller = strings.TrimSpace("(not known) " + e.Address)
+	case e.Issuer != "" && e.Issuer != auth.OfTokens && e.Issuer != auth.OfPlatform:
+		caller += " (" + e.Issuer + ")" // a token can have the same name
 	}
 	parts := []string{at, caller, e.Action, e.Target, e.Method, strings.Join(e.Entries, ","), e.Detail}
 	if !e.Allowed {

@@ -23,7 +23,7 @@ func TestAudit(t *testing.T) {
 	for _, e := range []auth.Event{
 		{Time: ago(3 * time.Hour), Caller: "alice", Issuer: "oaas", Action: auth.ActionDeploy, Target: "shop", Allowed: true},
 		{Time: ago(2 * time.Minute), Caller: "alice", Issuer: "oaas", Action: auth.ActionWrite, Target: "shop.cart/a", Entries: []string{"total", "note"}, Allowed: true},
-		{Time: ago(time.Minute), Caller: "bob", Action: auth.ActionGrant, Target: "access", Detail: "- alice", Allowed: true, Reason: "the last one"},
+		{Time: ago(time.Minute), Caller: "bob", Issuer: "corp", Action: auth.ActionGrant, Target: "access", Detail: "- alice", Allowed: true, Reason: "the last one"},
 		{Time: ago(time.Minute), Action: auth.ActionCall, Target: "shop.cart/a", Method: "pay", Reason: "only members of staff\x1b[2J may"},
 		{Time: ago(time.Minute), Action: auth.ActionLogin, Caller: "ci", Device: "iot.lamp/l1", Reason: "expired", Count: 3},
 		{Time: ago(time.Minute), Action: auth.ActionLost, Missed: 7, Reason: "no space left on device"},
@@ -40,7 +40,7 @@ func TestAudit(t *testing.T) {
 	defer server.Close()
 	env := []string{"OAAS_URL=" + server.URL}
 
-	const write = " alice write shop.cart/a total,note| bob grant access - alice FAILED: the last one"
+	const write = " alice write shop.cart/a total,note| bob (corp) grant access - alice FAILED: the last one"
 	const refused = ` (not known) call shop.cart/a pay REFUSED: only members of staff\u001b[2J may| device iot.lamp/l1 login REFUSED: expired (the last of 3 requests)`
 	for _, c := range []struct{ args, want string }{
 		{"audit", write + "|" + refused},

@@ -165,9 +165,9 @@ subscriptions of classes called. Give the flag again, or with =false, to change 
 			return a.print(view, func() {
 				fmt.Fprintf(a.Out, `%s is protected. You are its operator %s; your token is in context '%s'.
 Everybody else needs a credential from now on:
-  people     log in with: oaas login    after: oaas auth issuer add NAME URL --audience AUDIENCE
+  people     log in with: oaas login    after: oaas auth issuer add NAME URL --client-id CLIENT
   programs   send a token; create it with: oaas token create NAME --role caller
-  devices    send a token, too: oaas token create NAME --for CLASS/ID
+  devices    send a token, too: oaas token create --for CLASS/ID
 `, view.URL, view.Operator, view.Context)
 			})
 		}),
@@ -575,7 +575,7 @@ func (a *app) issuerList() *cobra.Command {
 			}{orEmpty(d.Issuers)}
 			return a.print(view, func() {
 				if len(d.Issuers) == 0 {
-					fmt.Fprintln(a.Err, "no issuers; add one with: oaas auth issuer add NAME URL --audience AUDIENCE")
+					fmt.Fprintln(a.Err, "no issuers; add one with: oaas auth issuer add NAME URL --client-id CLIENT")
 					return
 				}
 				rows := [][]string{{"NAME", "URL", "AUDIENCE", "CLIENT"}}

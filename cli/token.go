@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,12 +14,13 @@ import (
 
 	"github.com/hpcclab/oaas-go/auth"
 	"github.com/hpcclab/oaas-go/cli/client"
+	"github.com/hpcclab/oaas-go/internal/plain"
 	"github.com/hpcclab/oaas-go/odgm/object"
 )
 
 func (a *app) tokens() *cobra.Command {
 	cmd := group("token", "Create, list and revoke tokens for programs and devices", `  oaas token create ci --role developer --package shop --expires 90d
-  oaas token create t1 --for iot.thermostat/t1
+  oaas token create --for iot.thermostat/t1
   oaas token list
   oaas token revoke ci`)
 	cmd.AddCommand(a.tokenCreate(), a.tokenList(), a.tokenRevoke())
@@ -35,18 +37,28 @@ func (a *app) tokenCreate() *cobra.Command {
 	var t auth.Token
 	var role, device, expires string
 	cmd := &cobra.Command{
-		Use: "create NAME", Short: "Create a token for a program or a device",
+		Use: "create [NAME]", Short: "Create a token for a program or a device",
 		Long: `Create a token for a program or a device, and print it on stdout. The platform does not store it, so it cannot be shown again.
 
-NAME is the subject, as which rules of classes know the owner. Without --role, the owner can call public methods.`,
+NAME is the subject, as which rules of classes know the owner; for a device, the default is its CLASS/ID.
+Without --role, the owner can call public methods.`,
 		Example: `  oaas token create ci --role developer --package shop --expires 90d > token.txt
-  oaas token create t1 --for iot.thermostat/t1`,
-		Args: takes("NAME"), ValidArgsFunction: a.complete(),
+  oaas token create --for iot.thermostat/t1`,
+		Args: func(cmd *cobra.Command, args []string) error {
+			if device != "" {
+				return takes("NAME?")(cmd, args)
+			}
+			return takes("NAME")(cmd, args)
+		},
+		ValidArgsFunction: a.complete(),
 		RunE: a.managing(func(cmd *cobra.Command, args []string, c *client.Client) (err error) {
-			t.Name = args[0]
+			if len(args) > 0 {
+				t.Name = args[0]
+			}
 			if t.Device, err = deviceOf(device); err != nil {
 				return &usageError{cmd, err}
 			}
+			t.Name = cmp.Or(t.Name, t.Device) // the id alone could be the name of a person in a rule
 			if role != "" {
 				if err := t.Role.UnmarshalText([]byte(role)); err != nil {
 					return &usageError{cmd, err}
@@ -66,6 +78,9 @@ NAME is the subject, as which rules of classes know the owner. Without --role, t
 			class, _, _ := strings.Cut(t.Device, "/")
 			a.warnMissing(cmd.Context(), c, classListing, class)
 			a.warnMissing(cmd.Context(), c, packageListing, t.Package)
+			if t.Device == "" { // a device gets no roles
+				defer a.tellGranted(cmd.Context(), c, t.Name, "every token of %s is also %s")
+			}
 			return a.print(createdView{created.Token, created.Text}, func() {
 				fmt.Fprintln(a.Out, created.Text)
 				fmt.Fprintf(a.Err, "created the token of %s, %s; it is not shown again\n", t.Name, describeToken(&created.Token))
@@ -83,6 +98,25 @@ NAME is the subject, as which rules of classes know the owner. Without --role, t
 	perRequest(cmd, "for", "role", "package", "expires")
 	must(cmd.RegisterFlagCompletionFunc("role", cobra.FixedCompletions(roles, cobra.ShellCompDirectiveNoFileComp)))
 	return cmd
+}
+
+// tellGranted names the roles that were granted to the name of a token, which outlast the token. The
+// format gets the name and a role.
+func (a *app) tellGranted(ctx context.Context, c *client.Client, name, format string) {
+	rights, err := c.Rights(ctx)
+	if err != nil {
+		return // the command has done its work, perhaps with the token that it has revoked
+	}
+	for _, b := range rights.Bindings {
+		if b.Issuer != auth.OfTokens || b.Subject != name {
+			continue
+		}
+		revoke := fmt.Sprintf("oaas auth revoke %s %s --issuer %s", b.Role, plain.ShellWord(name), b.Issuer)
+		if b.Package != "" {
+			revoke += " --package " + plain.ShellWord(b.Package)
+		}
+		fmt.Fprintf(a.Err, format+"; end that with: %s\n", name, roleFor(b.Role, b.Package), revoke)
+	}
 }
 
 // warnMissing warns if rights are for a class or a package that is not there, perhaps because of a
@@ -220,6 +254,7 @@ func (a *app) tokenRevoke() *cobra.Command {
 			if err := c.RevokeToken(cmd.Context(), t.ID); err != nil {
 				return err
 			}
+			defer a.tellGranted(cmd.Context(), c, t.Name, "other and later tokens of %s are still %s")
 			view := struct {
 				ID      string `json:"id"`
 				Name    string `json:"name"`
