@@ -84,7 +84,7 @@ func (f *installFlags) add(cmd *cobra.Command) {
 	flags.StringVar(&o.MQTTTLS, "mqtt-tls", "", "Secret (tls.crt, tls.key) with the certificate for MQTT over TLS, which the gateway then serves on port 8883")
 	flags.StringVar(&o.GatewayTLS, "gateway-tls", "", "Secret (tls.crt, tls.key) with the certificate for HTTPS, which the gateway then serves on port 443")
 	flags.BoolVar(&o.ProtectPM, "protect-pm", false, "only clients with the token in the Secret oaas-pm-token can change packages and images")
-	flags.BoolVar(&o.Protected, "protected", false, "everything needs a credential; that of the first operator is in the Secret oaas-access, and in the context of --save-context (default: true for new installations, except with --overlay edge and --dry-run)")
+	flags.BoolVar(&o.Protected, "protected", false, "requests need a credential, except for events and image pulls; that of the first operator is in the Secret oaas-access, and in the context of --save-context (default: true for new installations, except with --overlay edge and --dry-run)")
 	flags.StringVar(&o.CORSOrigins, "cors-origins", "", "origins whose web pages can change packages: https://HOST,…, read (all can only read), * or none (default: read, for new installations)")
 	flags.StringVar(&o.Broker, "broker", "", "Knative Broker for the events of classes")
 	flags.StringVar(&o.PackageManager, "package-manager", "", "address of the Package Manager for data grids (default: the one in the namespace)")
@@ -439,7 +439,7 @@ func (a *app) showAccess(v installedView) {
 		fmt.Fprintf(a.Out, "%-16s oaas context set %s --pm %s --gateway %s%s && oaas context select %s\n", "next", v.Namespace, v.PM, v.Gateway, token, v.Namespace)
 	}
 	if v.Options.Protected {
-		fmt.Fprintf(a.Out, "%-16s everything needs a credential; the token of the first operator is in the Secret %s\n", "access", manifests.AccessSecret)
+		fmt.Fprintf(a.Out, "%-16s requests need a credential, except for events and image pulls; the token of the first operator is in the Secret %s\n", "access", manifests.AccessSecret)
 	}
 	fmt.Fprintf(a.Out, "%-16s oaas doctor    and then: oaas func deploy DIR\n", "next")
 }

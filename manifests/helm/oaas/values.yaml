@@ -16,8 +16,9 @@ secrets:
   # template or Argo CD, since each rendering would otherwise have other keys
   create: true
 
-# true: everything needs a credential. That of the first operator is in the Secret oaas-access. The
-# overlay edge takes this Secret from the installation with its Package Manager
+# true: requests need a credential, except for events and image pulls. That of the first operator is
+# in the Secret oaas-access. The overlay edge takes this Secret from the installation with its
+# Package Manager
 protected: false
 
 image:
