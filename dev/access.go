@@ -208,13 +208,23 @@ func hasRole(r *http.Request, role auth.Role, pkg string) error {
 	return nil
 }
 
+// mayDevelop returns an error unless the caller is a developer for a package. The audit log gets a
+// refusal, with the target of the request.
+func (p *platform) mayDevelop(r *http.Request, pkg, action, target string) error {
+	err := hasRole(r, auth.Developer, pkg)
+	if err != nil {
+		p.audit.Record(r.Context(), auth.Event{Action: action, Target: target, Method: r.Method, Reason: err.Error()})
+	}
+	return err
+}
+
 // visible removes what belongs to packages that the caller may not see from a list.
 func visible[T any](r *http.Request, list []T, packageOf func(T) string) []T {
 	return slices.DeleteFunc(list, func(item T) bool { return hasRole(r, auth.Viewer, packageOf(item)) != nil })
 }
 
 // mayDeploy returns an error unless the caller may deploy the package in a folder.
-func mayDeploy(r *http.Request, dir string) error {
+func (p *platform) mayDeploy(r *http.Request, dir string) error {
 	if hasRole(r, auth.Developer, "") == nil {
 		return nil
 	}
@@ -222,7 +232,7 @@ func mayDeploy(r *http.Request, dir string) error {
 	if err != nil {
 		return err
 	}
-	return hasRole(r, auth.Developer, found.Package.Name)
+	return p.mayDevelop(r, found.Package.Name, auth.ActionDeploy, "packages/"+found.Package.Name)
 }
 
 // deployed records who has deployed or deleted a project.

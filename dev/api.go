@@ -149,7 +149,7 @@ func controlError(err error) control.Error {
 func (p *platform) postProject(w http.ResponseWriter, r *http.Request) {
 	dir, err := requestedDir(w, r)
 	if err == nil {
-		err = mayDeploy(r, dir)
+		err = p.mayDeploy(r, dir)
 	}
 	if err != nil {
 		refuse(w, err)
@@ -224,7 +224,7 @@ func (p *platform) deleteProject(w http.ResponseWriter, r *http.Request) {
 			return
 		}
 	}
-	if err := hasRole(r, auth.Developer, r.PathValue("package")); err != nil {
+	if err := p.mayDevelop(r, r.PathValue("package"), auth.ActionDeploy, "packages/"+r.PathValue("package")); err != nil {
 		refuse(w, err)
 		return
 	}
@@ -246,19 +246,21 @@ func (p *platform) getLogs(w http.ResponseWriter, r *http.Request) {
 		}
 		tail = n
 	}
-	name := r.PathValue("name")
-	if !p.runs(name) {
-		refuse(w, fault.New(fault.NotFound, "there is no function %q", name))
-		return
-	}
-	pkg := ""
+	name, pkg := r.PathValue("name"), ""
 	for _, f := range p.functions() {
 		if f.Name == name {
 			pkg = f.Package
 		}
 	}
-	if err := hasRole(r, auth.Developer, pkg); err != nil {
-		refuse(w, err)
+	runs := p.runs(name)
+	if runs || pkg != "" {
+		if err := p.mayDevelop(r, pkg, auth.ActionRead, "functions/"+name+"/logs"); err != nil {
+			refuse(w, err)
+			return
+		}
+	}
+	if !runs {
+		refuse(w, fault.New(fault.NotFound, "there is no function %q", name))
 		return
 	}
 	lines := newLines(w)

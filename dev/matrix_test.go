@@ -2,6 +2,7 @@ package dev
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -10,6 +11,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"regexp"
 	"runtime"
 	"slices"
 	"strings"
@@ -17,6 +19,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/eclipse/paho.golang/paho"
 	"github.com/prometheus/client_golang/prometheus"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
@@ -30,6 +33,9 @@ import (
 
 	"github.com/hpcclab/oaas-go/api/function"
 	"github.com/hpcclab/oaas-go/auth"
+	"github.com/hpcclab/oaas-go/auth/audit"
+	"github.com/hpcclab/oaas-go/broker/keys"
+	"github.com/hpcclab/oaas-go/broker/zenoh"
 	"github.com/hpcclab/oaas-go/dev/control"
 )
 
@@ -497,6 +503,124 @@ func TestMatrix(t *testing.T) {
 	}
 }
 
+// errRefused is the answer of MQTT or Zenoh to a caller who is not admitted.
+var errRefused = errors.New("refused")
+
+// overMQTT connects as a caller, and publishes or subscribes.
+func (l *lab) overMQTT(caller, verb, topic string) error {
+	ctx, cancel := context.WithTimeout(l.t.Context(), time.Minute)
+	defer cancel()
+	conn, err := l.dial(ctx, "tcp", l.p.status().MQTT)
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	c, token := paho.NewClient(paho.ClientConfig{Conn: conn}), l.tokens[caller]
+	if caller == "method" { // MQTT has no place for its proof, which is no password
+		token = *l.chain.Load()
+	}
+	var code byte
+	hello, err := c.Connect(ctx, &paho.Connect{CleanStart: true, Password: []byte(token), PasswordFlag: token != ""})
+	switch {
+	case err != nil && hello != nil:
+		code = hello.ReasonCode
+	case err == nil && verb == "publish":
+		var answer *paho.PublishResponse
+		if answer, err = c.Publish(ctx, &paho.Publish{Topic: topic, QoS: 1, Payload: []byte("1")}); answer != nil {
+			code = answer.ReasonCode
+		}
+	case err == nil:
+		var answer *paho.Suback
+		if answer, err = c.Subscribe(ctx, &paho.Subscribe{Subscriptions: []paho.SubscribeOptions{{Topic: topic}}}); answer != nil {
+			code = answer.Reasons[0]
+		}
+	}
+	if code == 0x86 || code == 0x87 { // bad password, not authorized
+		return errRefused
+	}
+	return err
+}
+
+// overZenoh sends a query of a caller, with a value if the verb is write. It is the user of the session,
+// or else in the attachment, as a method always is.
+func (l *lab) overZenoh(caller, verb, key string, attached bool) error {
+	user, options := caller, &zenoh.GetOptions{Timeout: time.Minute}
+	switch {
+	case caller == "method":
+		user, options.Attachment = "operator", keys.EncodeAttachment(map[string]string{keys.Chain: *l.chain.Load()})
+	case attached && caller != "-":
+		user, options.Attachment = "operator", keys.EncodeAttachment(map[string]string{keys.Authorization: "Bearer " + l.tokens[caller]})
+	}
+	if verb == "write" {
+		options.Payload = []byte("1")
+	}
+	config := zenoh.NewConfigDefault()
+	config.Mode, config.Connect.Endpoints, config.Scouting.Multicast.Disabled = zenoh.Client, []string{l.p.status().Zenoh}, true
+	config.User, config.Password = auth.ZenohLogin(l.tokens[user])
+	s, err := zenoh.Open(l.t.Context(), config)
+	if err != nil { // the router can give no reason
+		return errRefused
+	}
+	defer s.Close(context.Background()) //nolint:errcheck // the answer is there
+	replies, err := s.Get(l.t.Context(), zenoh.MustKeyExpr(key), "", nil, options)
+	if err != nil {
+		return err
+	}
+	reply, answered := <-replies
+	if !answered {
+		return errors.New("no answer")
+	}
+	switch err = reply.Err(); {
+	case err == nil, strings.Contains(err.Error(), "has already ended"): // the method is admitted, but late
+		return nil
+	case refusal.MatchString(err.Error()):
+		return errRefused
+	}
+	return err
+}
+
+// refusal matches the errors of the router and the grid for callers who are not admitted.
+var refusal = regexp.MustCompile(`may not|own object alone|is not valid`)
+
+// TestMatrixOfMessages is TestMatrix for MQTT and Zenoh, with the object of the device and another
+// one.
+func TestMatrixOfMessages(t *testing.T) {
+	if runtime.GOOS != "linux" {
+		t.Skip("other systems have only one loopback address")
+	}
+	l := newLab(t)
+	l.must("PUT", "/devices/lab.lamp/t1/on", "1")
+	l.must("PUT", "/devices/lab.lamp/t2/on", "1")
+	for _, row := range []struct{ way, verb, own, other string }{
+		{"mqtt", "subscribe", "device " + viewers, viewers},
+		{"mqtt", "publish", "device " + senders, senders},
+		{"zenoh session", "read", writes, senders + " method"}, // a session cannot be limited to reads
+		{"zenoh session", "write", writes, senders + " method"},
+		{"zenoh attachment", "read", reads, lists},
+		{"zenoh attachment", "write", writes, senders + " method"},
+	} {
+		for target, want := range map[string]string{"lab.lamp/t1/on": row.own, "lab.lamp/t2/on": row.other} {
+			var got []string
+			for _, caller := range strings.Fields(callers) {
+				var err error
+				if row.way == "mqtt" {
+					err = l.overMQTT(caller, row.verb, target)
+				} else {
+					err = l.overZenoh(caller, row.verb, target, row.way == "zenoh attachment")
+				}
+				if err == nil {
+					got = append(got, caller)
+				} else if !errors.Is(err, errRefused) {
+					t.Errorf("%s: %s %s of %s: %v", row.way, row.verb, target, caller, err)
+				}
+			}
+			if !slices.Equal(got, strings.Fields(want)) {
+				t.Errorf("%s: %s %s admits %q, want %q", row.way, row.verb, target, got, want)
+			}
+		}
+	}
+}
+
 // services lists those of gRPC.
 func (l *lab) services() (names []string) {
 	l.t.Helper()
@@ -536,6 +660,38 @@ func TestOnePackage(t *testing.T) {
 			answer.Body.Close()
 			if err != nil || answer.StatusCode != http.StatusOK || !strings.Contains(string(text), want) {
 				t.Errorf("%s for a developer of package %s: %s %s %v", path, pkg, answer.Status, text, err)
+			}
+		}
+	}
+}
+
+// The audit log has the requests of developers that are refused for another package.
+func TestAuditOfOtherPackage(t *testing.T) {
+	l, dir := newLab(t), t.TempDir()
+	err := os.WriteFile(filepath.Join(dir, "oaas-package.yaml"), []byte("name: team\nclasses: [{key: a}]\n"), 0o644)
+	if err == nil {
+		_, l.tokens["other"], err = l.p.manager.CreateToken(t.Context(), auth.Token{Name: "other", Role: auth.Developer, Package: "other"})
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, c := range []struct{ method, path, body, want string }{
+		{"POST", control.ProjectsPath, fmt.Sprintf(`{"dir":%q}`, dir), `"deploy","target":"packages/team"`},
+		{"DELETE", control.ProjectsPath + "/lab", "", `"deploy","target":"packages/lab"`},
+		{"GET", control.FunctionsPath + "/lab-f/logs", "", `"read","target":"functions/lab-f/logs"`},
+	} {
+		answer := l.do("other", c.method, c.path, c.body)
+		if answer.Body.Close(); answer.StatusCode != http.StatusForbidden {
+			t.Fatalf("%s %s: %s", c.method, c.path, answer.Status)
+		}
+		for end := time.Now().Add(20 * time.Second); ; time.Sleep(10 * time.Millisecond) {
+			answer := l.do("operator", "GET", audit.Path+"?refused=true", "")
+			log, err := io.ReadAll(answer.Body)
+			if answer.Body.Close(); strings.Contains(string(log), `"caller":"other","issuer":"oaas","action":`+c.want) {
+				break
+			}
+			if time.Now().After(end) {
+				t.Fatalf("the log lacks %s %s: %s %v", c.method, c.path, log, err)
 			}
 		}
 	}
