@@ -17,7 +17,8 @@ import (
 // program is the same, so that a cluster needs no other image.
 const proxyMode = "tls-proxy"
 
-const aboutProxy = `oaas-odgm tls-proxy runs beside a function, so that the calls of grids are encrypted on the network.`
+const aboutProxy = `oaas-odgm tls-proxy runs beside a function, so that the calls of grids are encrypted on the network.
+After SIGTERM, it goes on until the function has ended, so that the function can complete its calls.`
 
 // proxyConfig is the configuration of a TLS proxy.
 type proxyConfig struct {

@@ -37,7 +37,8 @@ func TestProxy(t *testing.T) {
 	address := port.Free(t)
 	cmd := exec.Command(program.Path("oaas-odgm"), "tls-proxy", "--listen", address, "--function", s.Listener.Addr().String())
 	cmd.Env = append(os.Environ(), function.SignatureVariable+"="+function.SignatureKey("secret", "shop", "fn"))
-	cmd.Stdout, cmd.Stderr = t.Output(), t.Output()
+	var log strings.Builder
+	cmd.Stdout, cmd.Stderr = t.Output(), io.MultiWriter(t.Output(), &log)
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
@@ -89,5 +90,8 @@ func TestProxy(t *testing.T) {
 	s.Close()
 	if err := cmd.Wait(); err != nil {
 		t.Errorf("the proxy ended with %v", err)
+	}
+	if !strings.Contains(log.String(), "until the function has ended") {
+		t.Error("the log does not say why the proxy goes on")
 	}
 }

@@ -34,6 +34,7 @@ const (
 func Serve(ctx context.Context, l net.Listener, function string, log *slog.Logger) {
 	var open atomic.Int64 // number of connections
 	defer context.AfterFunc(ctx, func() {
+		log.Info("stopping: calls are passed on until the function has ended", "function", function)
 		for open.Load() > 0 || listens(function) {
 			time.Sleep(pause)
 		}
