@@ -258,7 +258,7 @@ func TestEventsRenewLogin(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Setenv("PATH", bin+string(os.PathListSeparator)+os.Getenv("PATH"))
-	p.issuer.User("bob", time.Second) // so that each token is about to end
+	p.issuer.User("bob", time.Second)                                                                                    // so that each token is about to end
 	browse := &when{pattern: regexp.MustCompile(`at:\n  (\S+)\n`), each: func(at string) { _, _ = p.issuer.Browse(at) }} // the login reports a failure
 	if done := p.run(t, browse, []string{"DISPLAY=:1"}, "login", "--url", p.url); done.code != 0 {
 		t.Fatalf("%+v", done)

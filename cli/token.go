@@ -100,8 +100,8 @@ Without --role, the owner can call public methods.`,
 	return cmd
 }
 
-// tellGranted names the roles that were granted to the name of a token, which outlast the token. The
-// format gets the name and a role.
+// tellGranted names the roles that were granted to the name of a token, which outlast the token.
+// The format gets the name and a role.
 func (a *app) tellGranted(ctx context.Context, c *client.Client, name, format string) {
 	rights, err := c.Rights(ctx)
 	if err != nil {

@@ -541,8 +541,8 @@ func (l *lab) overMQTT(caller, verb, topic string) error {
 	return err
 }
 
-// overZenoh sends a query of a caller, with a value if the verb is write. It is the user of the session,
-// or else in the attachment, as a method always is.
+// overZenoh sends a query of a caller, with a value if the verb is write. It is the user of the
+// session, or else in the attachment, as a method always is.
 func (l *lab) overZenoh(caller, verb, key string, attached bool) error {
 	user, options := caller, &zenoh.GetOptions{Timeout: time.Minute}
 	switch {

@@ -36,8 +36,8 @@ type Client struct {
 
 	// Token is sent with every request if it is not empty.
 	Token string
-	// Renew, if it is set, returns the token with which [Client.Events] and [Client.Follow] go on when
-	// the platform no longer takes Token. They then change Token, so no other request may run.
+	// Renew, if it is set, returns the token with which [Client.Events] and [Client.Follow] go on
+	// when the platform no longer takes Token. They change Token, so no other request may run.
 	Renew func() string
 	// Secret is that of a protected platform ($OAAS_ACCESS_KEY), which proves orders to members of a
 	// grid.

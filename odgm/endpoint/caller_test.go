@@ -274,8 +274,8 @@ func TestUsersOfSessions(t *testing.T) {
 	}
 }
 
-// The router and the grid get the document at different times, so the router can pass on messages of
-// a token that the grid no longer knows, or not yet.
+// The router and the grid get the document at different times, so the router can pass on messages
+// of a token that the grid no longer knows, or not yet.
 func TestUnknownUser(t *testing.T) {
 	authority := auth.NewAuthority(auth.Config{})
 	if err := authority.Set(&auth.Document{Protected: true}); err != nil {
