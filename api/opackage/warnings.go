@@ -133,7 +133,7 @@ func (w *warner) odgm(path string, o *OdgmData) {
 	w.options(path+".options", o.Options)
 	w.local(path+".replica_count", o.ReplicaCount != nil && *o.ReplicaCount > 1, "oaas dev keeps one copy, or as many as --nodes says")
 	w.local(path+".shard_type", o.ShardType != nil && (*o.ShardType == Raft || *o.ShardType == MST),
-		"each partition has one copy, so nothing is replicated. Reads and writes are always linearizable")
+		"all copies are kept by Raft, and reads and writes are always linearizable")
 	w.given(path+".collections", len(o.Collections) > 0, "each class is one collection, named package.class")
 	w.local(path+".env_node_ids", len(o.EnvNodeIDs) > 0, "the process is the only node")
 	w.local(path+".log", o.Log != nil, "flags of oaas dev set the log level")

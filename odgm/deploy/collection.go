@@ -169,11 +169,11 @@ func (c *Collection) ignored() []string {
 	return fields
 }
 
-// Warn logs the collections that request replication, which the grid does not provide.
+// Warn logs the collections that request replication, for a process without other members.
 func (l Collections) Warn(log *slog.Logger) {
 	for i := range l {
 		if fields := l[i].ignored(); len(fields) > 0 {
-			log.Warn("ODGM_COLLECTION requests replication, which is not supported: this process has the only copy of each partition",
+			log.Warn("ODGM_COLLECTION requests replication, which needs --members: this process has the only copy of each partition",
 				"collection", l[i].Name, "ignored", strings.Join(fields, ", "))
 		}
 	}
