@@ -927,7 +927,9 @@ type Event struct {
 	Timed bool `protobuf:"varint,23,opt,name=timed,proto3" json:"timed,omitempty"`
 	// The entries that an event of type oaas.expiry deletes if they have expired. Without any, it
 	// deletes the object.
-	Expiring      []string `protobuf:"bytes,32,rep,name=expiring,proto3" json:"expiring,omitempty"`
+	Expiring []string `protobuf:"bytes,32,rep,name=expiring,proto3" json:"expiring,omitempty"`
+	// As in Write.
+	Hops          uint32 `protobuf:"varint,70,opt,name=hops,proto3" json:"hops,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1128,6 +1130,13 @@ func (x *Event) GetExpiring() []string {
 		return x.Expiring
 	}
 	return nil
+}
+
+func (x *Event) GetHops() uint32 {
+	if x != nil {
+		return x.Hops
+	}
+	return 0
 }
 
 // Outcome is the stored result of a call.
@@ -1451,7 +1460,9 @@ type Invocation struct {
 	Entry    string `protobuf:"bytes,70,opt,name=entry,proto3" json:"entry,omitempty"`
 	Patience int64  `protobuf:"varint,71,opt,name=patience,proto3" json:"patience,omitempty"`
 	// Whether a pending call runs. It is only set for clients, in the calls of an object.
-	Running       bool `protobuf:"varint,72,opt,name=running,proto3" json:"running,omitempty"`
+	Running bool `protobuf:"varint,72,opt,name=running,proto3" json:"running,omitempty"`
+	// As in Write.
+	Hops          uint32 `protobuf:"varint,73,opt,name=hops,proto3" json:"hops,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1673,6 +1684,13 @@ func (x *Invocation) GetRunning() bool {
 		return x.Running
 	}
 	return false
+}
+
+func (x *Invocation) GetHops() uint32 {
+	if x != nil {
+		return x.Hops
+	}
+	return 0
 }
 
 type Header struct {
@@ -2229,8 +2247,10 @@ type Change struct {
 	// In the history of an object: what caused the change.
 	Cause *Cause `protobuf:"bytes,28,opt,name=cause,proto3" json:"cause,omitempty"`
 	// Whether the change created or deleted the object.
-	Created       bool `protobuf:"varint,29,opt,name=created,proto3" json:"created,omitempty"`
-	Deleted       bool `protobuf:"varint,30,opt,name=deleted,proto3" json:"deleted,omitempty"`
+	Created bool `protobuf:"varint,29,opt,name=created,proto3" json:"created,omitempty"`
+	Deleted bool `protobuf:"varint,30,opt,name=deleted,proto3" json:"deleted,omitempty"`
+	// Number of rules and triggers that led to the change: depth and hops of its write.
+	Depth         uint32 `protobuf:"varint,70,opt,name=depth,proto3" json:"depth,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2312,6 +2332,13 @@ func (x *Change) GetDeleted() bool {
 		return x.Deleted
 	}
 	return false
+}
+
+func (x *Change) GetDepth() uint32 {
+	if x != nil {
+		return x.Depth
+	}
+	return 0
 }
 
 type EntryChange struct {
@@ -2770,7 +2797,11 @@ type Write struct {
 	// As in EntryChange, for all puts.
 	Via string `protobuf:"bytes,71,opt,name=via,proto3" json:"via,omitempty"`
 	// What the device has answered to its calls.
-	Answers       []*Answer `protobuf:"bytes,72,rep,name=answers,proto3" json:"answers,omitempty"`
+	Answers []*Answer `protobuf:"bytes,72,rep,name=answers,proto3" json:"answers,omitempty"`
+	// As in call.Call. It is only passed on, to the change and its events.
+	Hops uint32 `protobuf:"varint,73,opt,name=hops,proto3" json:"hops,omitempty"`
+	// As in object.Change.
+	DeletedAt     int64 `protobuf:"varint,74,opt,name=deleted_at,json=deletedAt,proto3" json:"deleted_at,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2971,6 +3002,20 @@ func (x *Write) GetAnswers() []*Answer {
 		return x.Answers
 	}
 	return nil
+}
+
+func (x *Write) GetHops() uint32 {
+	if x != nil {
+		return x.Hops
+	}
+	return 0
+}
+
+func (x *Write) GetDeletedAt() int64 {
+	if x != nil {
+		return x.DeletedAt
+	}
+	return 0
 }
 
 type Put struct {
@@ -3440,13 +3485,15 @@ func (x *Emit) GetExtensions() map[string]string {
 // Failed is the unsuccessful end of a method call. It fires on_error triggers, and ends the
 // invocation if there is one.
 type Failed struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Object        string                 `protobuf:"bytes,1,opt,name=object,proto3" json:"object,omitempty"`
-	Method        string                 `protobuf:"bytes,2,opt,name=method,proto3" json:"method,omitempty"`
-	Invocation    string                 `protobuf:"bytes,3,opt,name=invocation,proto3" json:"invocation,omitempty"`
-	Failure       *Failure               `protobuf:"bytes,4,opt,name=failure,proto3" json:"failure,omitempty"`
-	Depth         uint32                 `protobuf:"varint,5,opt,name=depth,proto3" json:"depth,omitempty"`
-	Traceparent   string                 `protobuf:"bytes,6,opt,name=traceparent,proto3" json:"traceparent,omitempty"`
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	Object      string                 `protobuf:"bytes,1,opt,name=object,proto3" json:"object,omitempty"`
+	Method      string                 `protobuf:"bytes,2,opt,name=method,proto3" json:"method,omitempty"`
+	Invocation  string                 `protobuf:"bytes,3,opt,name=invocation,proto3" json:"invocation,omitempty"`
+	Failure     *Failure               `protobuf:"bytes,4,opt,name=failure,proto3" json:"failure,omitempty"`
+	Depth       uint32                 `protobuf:"varint,5,opt,name=depth,proto3" json:"depth,omitempty"`
+	Traceparent string                 `protobuf:"bytes,6,opt,name=traceparent,proto3" json:"traceparent,omitempty"`
+	// As in Write.
+	Hops          uint32 `protobuf:"varint,70,opt,name=hops,proto3" json:"hops,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3521,6 +3568,13 @@ func (x *Failed) GetTraceparent() string {
 		return x.Traceparent
 	}
 	return ""
+}
+
+func (x *Failed) GetHops() uint32 {
+	if x != nil {
+		return x.Hops
+	}
+	return 0
 }
 
 // Submit stores an asynchronous call until it has ended.
@@ -5310,7 +5364,7 @@ const file_odgm_record_record_proto_rawDesc = "" +
 	"\x06source\x18\t \x01(\tR\x06source\x1a:\n" +
 	"\fOptionsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xf3\x05\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x87\x06\n" +
 	"\x05Event\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12\x12\n" +
@@ -5338,7 +5392,8 @@ const file_odgm_record_record_proto_rawDesc = "" +
 	"\battempts\x18\x15 \x01(\rR\battempts\x12%\n" +
 	"\x0eobject_trigger\x18\x16 \x01(\bR\robjectTrigger\x12\x14\n" +
 	"\x05timed\x18\x17 \x01(\bR\x05timed\x12\x1a\n" +
-	"\bexpiring\x18  \x03(\tR\bexpiring\x1a=\n" +
+	"\bexpiring\x18  \x03(\tR\bexpiring\x12\x12\n" +
+	"\x04hops\x18F \x01(\rR\x04hops\x1a=\n" +
 	"\x0fExtensionsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x95\x01\n" +
@@ -5391,7 +5446,8 @@ const file_odgm_record_record_proto_rawDesc = "" +
 	"\x04rule\x18( \x01(\tR\x04rule\x12\x14\n" +
 	"\x05entry\x18F \x01(\tR\x05entry\x12\x1a\n" +
 	"\bpatience\x18G \x01(\x03R\bpatience\x12\x18\n" +
-	"\arunning\x18H \x01(\bR\arunning\x1a:\n" +
+	"\arunning\x18H \x01(\bR\arunning\x12\x12\n" +
+	"\x04hops\x18I \x01(\rR\x04hops\x1a:\n" +
 	"\fOptionsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"4\n" +
@@ -5438,7 +5494,7 @@ const file_odgm_record_record_proto_rawDesc = "" +
 	"\aChanges\x122\n" +
 	"\achanges\x18\x01 \x03(\v2\x18.oaas.odgm.record.ChangeR\achanges\x12\x12\n" +
 	"\x04time\x18\x02 \x01(\x03R\x04time\x12\x14\n" +
-	"\x05total\x18\x03 \x01(\x04R\x05total\"\x8b\x02\n" +
+	"\x05total\x18\x03 \x01(\x04R\x05total\"\xa1\x02\n" +
 	"\x06Change\x12\x16\n" +
 	"\x06object\x18\x01 \x01(\tR\x06object\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x127\n" +
@@ -5446,7 +5502,8 @@ const file_odgm_record_record_proto_rawDesc = "" +
 	"\x06method\x18\x04 \x01(\v2\x1b.oaas.odgm.record.MethodEndR\x06method\x12-\n" +
 	"\x05cause\x18\x1c \x01(\v2\x17.oaas.odgm.record.CauseR\x05cause\x12\x18\n" +
 	"\acreated\x18\x1d \x01(\bR\acreated\x12\x18\n" +
-	"\adeleted\x18\x1e \x01(\bR\adeleted\"\x97\x01\n" +
+	"\adeleted\x18\x1e \x01(\bR\adeleted\x12\x14\n" +
+	"\x05depth\x18F \x01(\rR\x05depth\"\x97\x01\n" +
 	"\vEntryChange\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12#\n" +
 	"\x04kind\x18\x02 \x01(\x0e2\x0f.oprc.EventTypeR\x04kind\x12\x19\n" +
@@ -5474,7 +5531,7 @@ const file_odgm_record_record_proto_rawDesc = "" +
 	"\x04fire\x18\f \x01(\v2\x16.oaas.odgm.record.FireH\x00R\x04fire\x12E\n" +
 	"\rbuild_indexes\x18\x14 \x01(\v2\x1e.oaas.odgm.record.BuildIndexesH\x00R\fbuildIndexes\x125\n" +
 	"\aadvance\x18\x19 \x01(\v2\x19.oaas.odgm.record.AdvanceH\x00R\aadvanceB\x06\n" +
-	"\x04body\"\xd9\x06\n" +
+	"\x04body\"\x8c\a\n" +
 	"\x05Write\x12\x16\n" +
 	"\x06object\x18\x01 \x01(\tR\x06object\x120\n" +
 	"\x06expect\x18\x02 \x01(\v2\x18.oaas.odgm.record.ExpectR\x06expect\x12)\n" +
@@ -5502,7 +5559,10 @@ const file_odgm_record_record_proto_rawDesc = "" +
 	"\arequest\x18( \x01(\v2\x19.oaas.odgm.record.RequestR\arequest\x126\n" +
 	"\bpresence\x18F \x01(\v2\x1a.oaas.odgm.record.PresenceR\bpresence\x12\x10\n" +
 	"\x03via\x18G \x01(\tR\x03via\x122\n" +
-	"\aanswers\x18H \x03(\v2\x18.oaas.odgm.record.AnswerR\aanswers\"\x85\x01\n" +
+	"\aanswers\x18H \x03(\v2\x18.oaas.odgm.record.AnswerR\aanswers\x12\x12\n" +
+	"\x04hops\x18I \x01(\rR\x04hops\x12\x1d\n" +
+	"\n" +
+	"deleted_at\x18J \x01(\x03R\tdeletedAt\"\x85\x01\n" +
 	"\x03Put\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x12\n" +
 	"\x04data\x18\x02 \x01(\fR\x04data\x12!\n" +
@@ -5548,7 +5608,7 @@ const file_odgm_record_record_proto_rawDesc = "" +
 	"extensions\x1a=\n" +
 	"\x0fExtensionsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xc5\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xd9\x01\n" +
 	"\x06Failed\x12\x16\n" +
 	"\x06object\x18\x01 \x01(\tR\x06object\x12\x16\n" +
 	"\x06method\x18\x02 \x01(\tR\x06method\x12\x1e\n" +
@@ -5557,7 +5617,8 @@ const file_odgm_record_record_proto_rawDesc = "" +
 	"invocation\x123\n" +
 	"\afailure\x18\x04 \x01(\v2\x19.oaas.odgm.record.FailureR\afailure\x12\x14\n" +
 	"\x05depth\x18\x05 \x01(\rR\x05depth\x12 \n" +
-	"\vtraceparent\x18\x06 \x01(\tR\vtraceparent\"t\n" +
+	"\vtraceparent\x18\x06 \x01(\tR\vtraceparent\x12\x12\n" +
+	"\x04hops\x18F \x01(\rR\x04hops\"t\n" +
 	"\x06Submit\x12<\n" +
 	"\n" +
 	"invocation\x18\x01 \x01(\v2\x1c.oaas.odgm.record.InvocationR\n" +

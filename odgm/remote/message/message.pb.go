@@ -559,8 +559,11 @@ type Write struct {
 	Revert   *Past            `protobuf:"bytes,60,opt,name=revert,proto3" json:"revert,omitempty"`
 	Presence *record.Presence `protobuf:"bytes,70,opt,name=presence,proto3" json:"presence,omitempty"`
 	// As in odgm.WriteOptions.
-	Via           string `protobuf:"bytes,71,opt,name=via,proto3" json:"via,omitempty"`
-	Client        string `protobuf:"bytes,72,opt,name=client,proto3" json:"client,omitempty"`
+	Via    string `protobuf:"bytes,71,opt,name=via,proto3" json:"via,omitempty"`
+	Client string `protobuf:"bytes,72,opt,name=client,proto3" json:"client,omitempty"`
+	Hops   uint32 `protobuf:"varint,73,opt,name=hops,proto3" json:"hops,omitempty"`
+	// As in object.Change.
+	DeletedAt     int64 `protobuf:"varint,74,opt,name=deleted_at,json=deletedAt,proto3" json:"deleted_at,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -691,6 +694,20 @@ func (x *Write) GetClient() string {
 		return x.Client
 	}
 	return ""
+}
+
+func (x *Write) GetHops() uint32 {
+	if x != nil {
+		return x.Hops
+	}
+	return 0
+}
+
+func (x *Write) GetDeletedAt() int64 {
+	if x != nil {
+		return x.DeletedAt
+	}
+	return 0
 }
 
 // Past selects entries of an object at a moment, as in object.Moment.
@@ -976,8 +993,10 @@ type Invoke struct {
 	Issuer  string `protobuf:"bytes,15,opt,name=issuer,proto3" json:"issuer,omitempty"`
 	Rule    string `protobuf:"bytes,40,opt,name=rule,proto3" json:"rule,omitempty"`
 	// Calls all objects that match a condition, with this time in nanoseconds between the calls.
-	Where         *string `protobuf:"bytes,50,opt,name=where,proto3,oneof" json:"where,omitempty"`
-	Every         int64   `protobuf:"varint,51,opt,name=every,proto3" json:"every,omitempty"`
+	Where *string `protobuf:"bytes,50,opt,name=where,proto3,oneof" json:"where,omitempty"`
+	Every int64   `protobuf:"varint,51,opt,name=every,proto3" json:"every,omitempty"`
+	// As in call.Call.
+	Hops          uint32 `protobuf:"varint,70,opt,name=hops,proto3" json:"hops,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1134,6 +1153,13 @@ func (x *Invoke) GetWhere() string {
 func (x *Invoke) GetEvery() int64 {
 	if x != nil {
 		return x.Every
+	}
+	return 0
+}
+
+func (x *Invoke) GetHops() uint32 {
+	if x != nil {
+		return x.Hops
 	}
 	return 0
 }
@@ -4143,7 +4169,7 @@ const file_odgm_remote_message_message_proto_rawDesc = "" +
 	"\aversion\x18\x04 \x01(\x04R\aversion\x12\x12\n" +
 	"\x04size\x18\x05 \x01(\x03R\x04size\x12\x18\n" +
 	"\aexpires\x18( \x01(\x03R\aexpires\x12\x1a\n" +
-	"\bmeasured\x18F \x01(\x03R\bmeasured\"\xd9\x03\n" +
+	"\bmeasured\x18F \x01(\x03R\bmeasured\"\x8c\x04\n" +
 	"\x05Write\x12+\n" +
 	"\x04puts\x18\x01 \x03(\v2\x17.oaas.odgm.remote.EntryR\x04puts\x12\x18\n" +
 	"\adeletes\x18\x02 \x03(\tR\adeletes\x12-\n" +
@@ -4159,7 +4185,10 @@ const file_odgm_remote_message_message_proto_rawDesc = "" +
 	"\x06revert\x18< \x01(\v2\x16.oaas.odgm.remote.PastR\x06revert\x126\n" +
 	"\bpresence\x18F \x01(\v2\x1a.oaas.odgm.record.PresenceR\bpresence\x12\x10\n" +
 	"\x03via\x18G \x01(\tR\x03via\x12\x16\n" +
-	"\x06client\x18H \x01(\tR\x06client\"{\n" +
+	"\x06client\x18H \x01(\tR\x06client\x12\x12\n" +
+	"\x04hops\x18I \x01(\rR\x04hops\x12\x1d\n" +
+	"\n" +
+	"deleted_at\x18J \x01(\x03R\tdeletedAt\"{\n" +
 	"\x04Past\x12\x12\n" +
 	"\x04time\x18\x01 \x01(\x03R\x04time\x12\x1d\n" +
 	"\aversion\x18\x02 \x01(\x04H\x00R\aversion\x88\x01\x01\x124\n" +
@@ -4199,7 +4228,8 @@ const file_odgm_remote_message_message_proto_rawDesc = "" +
 	"\x06issuer\x18\x0f \x01(\tR\x06issuer\x12\x12\n" +
 	"\x04rule\x18( \x01(\tR\x04rule\x12\x19\n" +
 	"\x05where\x182 \x01(\tH\x00R\x05where\x88\x01\x01\x12\x14\n" +
-	"\x05every\x183 \x01(\x03R\x05every\x1a:\n" +
+	"\x05every\x183 \x01(\x03R\x05every\x12\x12\n" +
+	"\x04hops\x18F \x01(\rR\x04hops\x1a:\n" +
 	"\fOptionsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\b\n" +
