@@ -41,7 +41,7 @@ type Action struct {
 	Kind, Address string
 	// Event is the event for a sink. Otherwise only its id and its data are used.
 	Event event.Event
-	// lane names what has an order: the key of a publication, or the target.
+	// lane names what has an order: the key of a publication, the target, or the object of a call.
 	lane string
 	// depth and traceparent say what has led to the action. An event for a sink has them as attributes, too.
 	depth       uint32
@@ -128,7 +128,14 @@ func (r *Rule) Apply(m *Message) (*Action, error) {
 		_, err = changeOf(a.Address, a.Event.Data)
 		return a, err
 	}
-	return a, checkAddress(a.Kind, a.Address)
+	if a.Kind == toPublish {
+		return a, CheckKey(a.Address)
+	}
+	called, err := methodOf(a.Address)
+	if called.object != "" { // open must not overtake close
+		a.lane = called.class + "/" + called.object
+	}
+	return a, err
 }
 
 // scope returns the variables for a message.

@@ -1,10 +1,12 @@
 package rule
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -250,5 +252,45 @@ func TestEchoesInOtherForms(t *testing.T) {
 				t.Errorf("the rule has had %d rounds", s.Delivered)
 			}
 		})
+	}
+}
+
+// valves deploys the class factory.valve, whose device v1 exists and is asleep.
+func (r *rig) valves() (*odgm.Grid, odgm.Target) {
+	r.t.Helper()
+	grid, v1 := r.machines(nil), odgm.Target{Class: "factory.valve", Partition: odgm.AnyPartition, ID: "v1"}
+	if err := grid.Deploy(r.t.Context(), odgm.Class{Name: v1.Class, Package: "factory", Devices: &odgm.Devices{}, Methods: map[string]call.Method{
+		"open": {Name: "open", Device: true}, "close": {Name: "close", Device: true},
+	}}); err != nil {
+		r.t.Fatal(err)
+	}
+	if _, err := grid.Write(r.t.Context(), v1, object.Change{Puts: []object.Entry{{Key: "flow", Data: []byte("0")}}}, odgm.WriteOptions{}); err != nil {
+		r.t.Fatal(err)
+	}
+	return grid, v1
+}
+
+// The calls of an object are made in the order of their events, whatever their methods are, and
+// however the events spell its id.
+func TestCallsOfAnObjectInOrder(t *testing.T) {
+	r := newRig(t, Config{}, `rules: [{name: a, from: {event: {}}, to: {call: "factory.valve/{event.subject}/{event.type}"}, delivery: {backoffDelay: 5ms}}]`)
+	const calls = 40
+	for i := range calls { // they wait, as there is no grid yet
+		r.post("a", fmt.Sprintf(`{"specversion":"1.0","id":"%d","source":"/a","type":%q,"subject":%q,"data":%[1]d}`,
+			i, []string{"open", "close"}[i%2], []string{"v1", "v1", "V1"}[i%3]))
+	}
+	r.apply("rules: []")
+	grid, v1 := r.valves()
+	r.apply(`rules: [{name: a, from: {event: {}}, to: {call: "factory.valve/{event.subject}/{event.type}"}}]`)
+	r.until("a", "all calls are stored", func(s Status) bool { return s.Delivered == calls })
+	o, _, err := grid.Get(t.Context(), v1, object.Selector{Prefixes: []string{object.Call}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	slices.SortFunc(o.State, func(a, b object.Entry) int { return cmp.Compare(a.Version, b.Version) })
+	for i, e := range o.State {
+		if string(e.Data) != fmt.Sprint(i) {
+			t.Fatalf("call %d is that of event %s", i, e.Data)
+		}
 	}
 }
