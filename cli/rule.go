@@ -282,7 +282,11 @@ func (a *app) tryLive(cmd *cobra.Command, rules []*rule.Rule, via *transportFlag
 		if key, ok := r.Keys(); ok {
 			watching.Go(func() {
 				failed[i] = c.Watch(ctx, key, func(s zenoh.Sample) {
-					t := try(r, rule.MessageOf(s))
+					m := rule.MessageOf(s)
+					if m == nil {
+						return
+					}
+					t := try(r, m)
 					printing.Lock()
 					defer printing.Unlock()
 					_ = a.line(t, func() { a.showTried(t) }) // a closed output ends the command

@@ -179,13 +179,13 @@ func (f *flow) stop(ctx context.Context, cut bool) {
 // take is the handler of the subscriber.
 func (f *flow) take(s zenoh.Sample) {
 	m, beside := messageOf(s)
-	if f.has(beside) {
+	if m == nil || f.has(beside) {
 		return
 	}
 	f.accept(m, nil)
 }
 
-// MessageOf returns what was published as a message.
+// MessageOf returns what was published as a message, or nil if the grid only repeats it for a device.
 func MessageOf(s zenoh.Sample) *Message {
 	m, _ := messageOf(s)
 	return m
@@ -207,6 +207,9 @@ func messageOf(s zenoh.Sample) (m *Message, beside map[string]string) {
 		if beside, err = keys.DecodeAttachment(s.Attachment()); err == nil { // otherwise it is for others
 			m.Depth, m.Traceparent = event.Depth(event.Event{Extensions: map[string]any{event.AttrDepth: beside[keys.Depth]}}), beside[keys.Traceparent]
 		}
+	}
+	if beside[keys.Again] != "" {
+		return nil, beside
 	}
 	return m, beside
 }

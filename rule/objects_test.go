@@ -294,3 +294,25 @@ func TestCallsOfAnObjectInOrder(t *testing.T) {
 		}
 	}
 }
+
+// What the grid repeats for a device that connects is no change, so rules do not take it again.
+func TestWishesAreTakenOnce(t *testing.T) {
+	r := newRig(t, Config{}, `rules: [{name: a, from: {key: "factory.valve/v1/desired/flow"}, to: {publish: wished}}]`)
+	grid, v1 := r.valves()
+	wished, published := r.subscribe("wished"), r.subscribe("factory.valve/v1/desired/flow")
+	wish := func(value string) {
+		if _, err := grid.Write(t.Context(), v1, object.Change{Puts: []object.Entry{{Key: "desired:flow", Data: []byte(value)}}}, odgm.WriteOptions{}); err != nil {
+			t.Fatal(err)
+		}
+		published()
+		if got := wished().Payload().String(); got != value {
+			t.Fatalf("the rule has taken %s, want %s", got, value)
+		}
+	}
+	wish("1")
+	if _, err := r.client.Liveliness().DeclareToken(t.Context(), zenoh.MustKeyExpr("factory.valve/v1")); err != nil {
+		t.Fatal(err)
+	}
+	published()
+	wish("2")
+}

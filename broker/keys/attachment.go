@@ -38,6 +38,10 @@ const (
 	Code = "oaas-code"
 )
 
+// Again, with any value, marks the publication of a wish or an open call that is repeated for a
+// device that has connected. It is no change, so rules ignore it.
+const Again = "oaas-again"
+
 // MaxAttachment is the maximum size of an attachment in bytes.
 const MaxAttachment = 64 << 10
 

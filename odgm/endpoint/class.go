@@ -22,7 +22,8 @@ type class struct {
 	name   string
 	spec   atomic.Pointer[odgm.Class]
 	things map[string]declared // by kind and key expression
-	events *publishing         // nil while no changes are published
+	waking *waking
+	events *publishing // nil while no changes are published
 }
 
 // declared is a declaration that can be undeclared.

@@ -224,7 +224,7 @@ func (e *Endpoint) deployed(name string, spec *odgm.Class) {
 		return
 	}
 	if old == nil {
-		old = &class{e: e, name: name}
+		old = &class{e: e, name: name, waking: newWaking()}
 		e.mu.Lock()
 		e.classes[name] = old
 		e.mu.Unlock()

@@ -131,9 +131,13 @@ func (c *class) publish(ctx context.Context, spec *odgm.Class) error {
 // closed. It waits for slow links and for the router instead of dropping changes: the changes that
 // it has not read yet are in the logs of the shards.
 func (c *class) publishAll(ctx context.Context, stream *odgm.Stream, to audience, last <-chan struct{}) {
-	values := &values{c: c, to: to.locality, until: map[string]settlings{}}
+	values := &values{c: c, to: to.locality, until: map[string]settlings{}, asked: map[string]uint64{}}
 	for ending := false; ctx.Err() == nil; {
 		change, err := stream.TryNext(ctx)
+		if change == nil {
+			clear(values.asked)
+		}
+		values.greet(ctx)
 		gap := &odgm.Gap{}
 		switch {
 		case errors.As(err, &gap):
@@ -149,6 +153,7 @@ func (c *class) publishAll(ctx context.Context, stream *odgm.Stream, to audience
 		case change == nil:
 			select {
 			case <-stream.Ready():
+			case <-c.waking.ready:
 			case <-last:
 				ending = true
 			case <-ctx.Done():

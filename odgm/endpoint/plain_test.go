@@ -597,3 +597,61 @@ func TestChangesBeforeAStop(t *testing.T) {
 		}
 	}
 }
+
+// TestWakingSubscriber checks that a device which subscribes and then declares its token gets its
+// wishes and its open calls, and these before a call that is made just then.
+func TestWakingSubscriber(t *testing.T) {
+	r := newRig(t, Config{})
+	r.devices(func(c *odgm.Class) {
+		c.Methods["open"], c.Methods["close"] = call.Method{Name: "open", Device: true}, call.Method{Name: "close", Device: true}
+	})
+	listen := func(s *zenoh.Session) (next func() string) {
+		sub, err := s.DeclareSubscriber(t.Context(), zenoh.MustKeyExpr("example.record/t1/**"), nil, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		r.askOn(s, "example.record/none/*", nil, nil) // answered after the router knows of the subscriber
+		return func() string {
+			for {
+				select {
+				case s := <-sub.Handler():
+					if kind := strings.Split(s.KeyExpr().String(), "/")[2]; kind != object.Online {
+						return kind + " " + s.Payload().String()
+					}
+				case <-time.After(20 * time.Second):
+					return "nothing"
+				}
+			}
+		}
+	}
+	at, want := odgm.Target{Class: className, Partition: odgm.AnyPartition, ID: "t1"}, []string{"desired 20"}
+	command := func(i int) {
+		if _, err := r.grid.InvokeAsync(t.Context(), call.Call{Method: []string{"open", "close"}[i%2], Payload: fmt.Append(nil, i)}, at); err != nil {
+			t.Fatal(err)
+		}
+		want = append(want, fmt.Sprint("call ", i))
+	}
+	published := listen(r.client)
+	if _, err := r.grid.Write(t.Context(), at, object.Change{Puts: []object.Entry{{Key: "desired:t", Data: []byte("20")}}}, odgm.WriteOptions{}); err != nil {
+		t.Fatal(err)
+	}
+	const calls = 10
+	for i := range calls {
+		command(i)
+	}
+	for range want { // the device comes when all that was done before is published
+		published()
+	}
+	device := r.session(r.address)
+	next := listen(device)
+	if _, err := device.Liveliness().DeclareToken(t.Context(), zenoh.MustKeyExpr("example.record/t1")); err != nil {
+		t.Fatal(err)
+	}
+	until(t, "the device is online", func() bool { return r.has("example.record/t1/online") })
+	command(calls)
+	for _, want := range want {
+		if got := next(); got != want {
+			t.Fatalf("the device gets %s, want %s", got, want)
+		}
+	}
+}

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"slices"
 	"strings"
 	"time"
 
@@ -79,18 +78,4 @@ func answerIn(replies <-chan zenoh.Reply) (answer object.Entry, ok bool) {
 		}
 	}
 	return answer, false
-}
-
-// askAgain sends the open calls of a device that has connected. Replies are awaited until ctx ends.
-func (c *class) askAgain(ctx context.Context, id string) error {
-	t := odgm.Target{Class: c.name, Partition: odgm.AnyPartition, ID: id}
-	calls, _, err := c.e.grid.Get(ctx, t, object.Selector{Prefixes: []string{object.Call}})
-	if err != nil {
-		return err
-	}
-	slices.SortStableFunc(calls.State, func(a, b object.Entry) int { return cmp.Compare(a.Version, b.Version) }) // as they were made
-	for _, entry := range calls.State {
-		c.ask(ctx, id, entry.Key, entry.Data)
-	}
-	return nil
 }

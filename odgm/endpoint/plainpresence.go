@@ -72,17 +72,17 @@ func (p *presence) take(s zenoh.Sample) {
 	p.mu.Lock()
 	if online {
 		p.online[a.Object] = key
+		p.c.waking.add(a.Object)
 	} else {
 		delete(p.online, a.Object)
 	}
 	p.mu.Unlock()
-	p.report(key, a.Object, online)
+	p.report(key, a.Object)
 }
 
-// report writes whether an object has a token by the time of the write. A device that has just
-// connected is also asked what it has not answered yet. This must not wait behind its readings,
-// which can wait for a method that calls it.
-func (p *presence) report(key zenoh.KeyExpr, id string, connected bool) {
+// report writes whether an object has a token by the time of the write. This must not wait behind
+// the readings of the device, which can wait for a method.
+func (p *presence) report(key zenoh.KeyExpr, id string) {
 	p.c.e.answers.put(p.c.name+"\x00"+id, func() {
 		p.c.do(key, "presence", "", nil, func(ctx context.Context) error {
 			p.mu.Lock()
@@ -92,9 +92,6 @@ func (p *presence) report(key zenoh.KeyExpr, id string, connected bool) {
 			_, err := p.c.e.grid.Write(auth.With(ctx, auth.Platform), t, object.Change{
 				Presence: &object.Presence{Online: online, Session: via, Lease: presenceLease},
 			}, odgm.WriteOptions{})
-			if err == nil && connected {
-				err = p.c.askAgain(p.ctx, id)
-			}
 			return err
 		})
 	})
@@ -116,7 +113,7 @@ func (p *presence) renew(ctx context.Context, every time.Duration) {
 		p.mu.Unlock()
 		for id, key := range online {
 			if ctx.Err() == nil && p.c.e.session.IsConnected() {
-				p.report(key, id, false)
+				p.report(key, id)
 			}
 		}
 	}

@@ -22,6 +22,9 @@ type values struct {
 	// published here at the same address, although it was committed after it. It is then published
 	// again, so that the last value is the one that the object has.
 	until map[string]settlings
+	// asked has the versions of objects up to which their devices got the calls when they connected.
+	// It is cleared when no change waits.
+	asked map[string]uint64
 }
 
 // settlings has that time for all subscribers, and for those who get no private samples: they also get
@@ -71,7 +74,7 @@ func (v *values) publish(ctx context.Context, change *odgm.Change) error {
 			return err
 		}
 		v.published(address, e.Via, repeats)
-		if value != nil && strings.HasPrefix(e.Key, object.Call) && v.c.spec.Load().Devices != nil {
+		if value != nil && strings.HasPrefix(e.Key, object.Call) && v.c.spec.Load().Devices != nil && change.Version > v.asked[change.Object] {
 			v.c.ask(ctx, change.Object, e.Key, value)
 		}
 	}
