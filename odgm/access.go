@@ -80,6 +80,7 @@ func (g *Grid) admit(cls *Class, c *call.Call, from *origin) error {
 		if err != nil {
 			return err
 		}
+		c.Hops = max(c.Hops, g.executor.Hops(c.Chain))
 		switch {
 		case !proven:
 			c.Depth = 0

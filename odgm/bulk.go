@@ -319,7 +319,7 @@ func (g *Grid) callAll(ctx context.Context, c *class, inv *record.Invocation, ob
 				_, err = p.async.Submit(ctx, call.Call{
 					Ref: object.Ref{Class: p.class, Partition: p.number, ID: o.ID}, Method: inv.GetMethod(), Payload: inv.GetPayload(), ContentType: inv.GetContentType(),
 					Options: inv.GetOptions(), Invocation: shard.BulkCallID(inv.GetId(), p.number, o.ID), Unique: inv.GetUnique(), Group: inv.GetId(), Caller: inv.GetCaller(), Client: inv.GetClient(), Depth: inv.GetDepth(),
-					Subject: inv.GetSubject(), Issuer: inv.GetIssuer(), Rule: inv.GetRule(),
+					Subject: inv.GetSubject(), Issuer: inv.GetIssuer(), Rule: inv.GetRule(), Hops: inv.GetHops(),
 				})
 			}
 			errs[i] = err

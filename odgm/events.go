@@ -226,6 +226,7 @@ func (g *Grid) deliverCall(ctx context.Context, ev *record.Event, change *change
 	c := call.Call{
 		Method: target.GetMethod(), Payload: payload, ContentType: "application/json", Options: target.GetOptions(),
 		IdempotencyKey: "event:" + changes.Source(ev.GetClass(), ev.GetPartition(), ev.GetObject()) + ":" + ev.GetId(), Depth: ev.GetDepth(),
+		Hops: ev.GetHops(),
 	}
 	at := Target{Class: target.GetClass(), Partition: number, ID: target.GetObject()}
 	if g.cfg.Elsewhere != nil && !g.has(at.Class) {
@@ -275,7 +276,7 @@ func changeOf(ev *record.Event) *changes.Change {
 	return &changes.Change{
 		ID: ev.GetId(), Type: ev.GetType(), Kind: int32(ev.GetKind()), Class: ev.GetClass(), Partition: ev.GetPartition(), Object: ev.GetObject(),
 		Version: ev.GetVersion(), Key: ev.GetKey(), Method: ev.GetMethod(), Data: ev.GetData(), ContentType: ev.GetContentType(),
-		Time: time.Unix(0, ev.GetTime()), Depth: ev.GetDepth(), Traceparent: ev.GetTraceparent(), Subject: ev.GetSubject(), Extensions: ev.GetExtensions(),
+		Time: time.Unix(0, ev.GetTime()), Depth: ev.GetDepth(), Hops: ev.GetHops(), Traceparent: ev.GetTraceparent(), Subject: ev.GetSubject(), Extensions: ev.GetExtensions(),
 	}
 }
 
@@ -376,7 +377,7 @@ func (g *Grid) dispatchTo(ctx context.Context, class *Class, sub Subscription, e
 	done := DispatchedCall{Class: class.Name, Method: sub.Method}
 	c := call.Call{
 		Method: sub.Method, Payload: ev.Data, ContentType: ev.DataContentType, IdempotencyKey: eventing.IdempotencyKey(ev.Source, ev.ID),
-		Depth: changes.Depth(ev),
+		Depth: changes.Depth(ev), Hops: changes.Hops(ev),
 	}
 	if class.Methods[sub.Method].Stateless {
 		c.Request = &http.Request{Header: eventing.Header(ev)}
@@ -393,7 +394,7 @@ func (g *Grid) dispatchTo(ctx context.Context, class *Class, sub Subscription, e
 		answer, done.Err = g.invoke(ctx, c, Target{Class: class.Name, Partition: AnyPartition, ID: done.Object}, &origin{caller: "event", class: class.Name})
 	}
 	if done.Err == nil && c.Request != nil {
-		if done.Err = g.sendAnswer(ctx, class, &answer, c.Depth+1); done.Err != nil {
+		if done.Err = g.sendAnswer(ctx, class, &answer, c.Depth+1, c.Hops); done.Err != nil {
 			g.unsent.add(unsent, answer)
 		}
 	}
@@ -402,7 +403,7 @@ func (g *Grid) dispatchTo(ctx context.Context, class *Class, sub Subscription, e
 
 // sendAnswer sends the event on that a function has answered another one with, as Knative does with
 // replies. It is as deep as if a trigger had led to it.
-func (g *Grid) sendAnswer(ctx context.Context, class *Class, answer *call.Answer, depth uint32) error {
+func (g *Grid) sendAnswer(ctx context.Context, class *Class, answer *call.Answer, depth, hops uint32) error {
 	ev, found, err := eventing.Answer(answer.Header, answer.Payload)
 	if !found || err != nil {
 		return err
@@ -414,6 +415,7 @@ func (g *Grid) sendAnswer(ctx context.Context, class *Class, answer *call.Answer
 	if err := ev.Set(changes.AttrDepth, int32(depth)); err != nil {
 		return err
 	}
+	changes.SetHops(ev.Extensions, hops)
 	return g.emit(ctx, class.Sink, ev)
 }
 

@@ -24,6 +24,8 @@ type WriteOptions struct {
 	// Depth is the number of triggers that led to the write. It is ignored unless the chain proves
 	// which method makes the write.
 	Depth uint32
+	// Hops is that of [call.Call].
+	Hops uint32
 	// Request identifies the write if its client repeats it when the answer is lost; else nil. See
 	// [Requests]. Repeated is set from the second attempt on: if the first one has taken effect,
 	// the grid only returns its result.
@@ -156,6 +158,7 @@ func (g *Grid) write(ctx context.Context, p *partition, ref object.Ref, w *recor
 // setOrigin sets what is known about a write and its caller.
 func (g *Grid) setOrigin(ctx context.Context, p *partition, w *record.Write, opt WriteOptions) error {
 	w.Traceparent, w.Request, w.Via, w.Client = traceparent(ctx), opt.Request, opt.Via, opt.Client
+	w.Hops = max(opt.Hops, g.executor.Hops(opt.Chain))
 	if w.Caller == "" {
 		w.Caller = external
 	}

@@ -365,7 +365,8 @@ func actionOf(ev *record.Event) *Action {
 func EventMessage(e *event.Event) *Message {
 	traceparent, _ := e.Extensions[event.AttrTraceparent].(string)
 	m := &Message{
-		Event: e, Payload: e.Data, ID: eventing.IdempotencyKey(e.Source, e.ID), Time: e.Time, Depth: event.Depth(*e), Traceparent: traceparent,
+		Event: e, Payload: e.Data, ID: eventing.IdempotencyKey(e.Source, e.ID), Time: e.Time, Traceparent: traceparent,
+		Depth: event.Depth(*e) + event.Hops(*e),
 	}
 	if m.Time.IsZero() {
 		m.Time = time.Now()

@@ -35,8 +35,6 @@ type flow struct {
 	stats    stats
 	once     once
 	patience patience
-	// echoes has what rules have written to entries, and can come back to this one.
-	echoes *echoes
 
 	// These are nil for a rule that takes events.
 	sub    atomic.Pointer[zenoh.Subscriber]
@@ -51,7 +49,7 @@ type flow struct {
 }
 
 func newFlow(e *Engine, name string) (*flow, error) {
-	f := &flow{e: e, log: e.cfg.Logger.With("rule", name), echoes: newEchoes(), errors: map[uint64]*eventing.SendError{}}
+	f := &flow{e: e, log: e.cfg.Logger.With("rule", name), errors: map[uint64]*eventing.SendError{}}
 	var err error
 	if f.queue, err = e.store.openQueue(name, e.cfg.MaxQueue, f); err != nil {
 		return nil, fmt.Errorf("read the queue of rule %s: %w", name, err)
@@ -253,9 +251,9 @@ func (f *flow) accept(m *Message, answer func(error)) {
 		done = func(error) {}
 	}
 	f.stats.received()
-	told := m.Depth
-	if m.Depth = max(told, f.echoes.take(m)); m.Depth >= shard.DefaultMaxDepth {
-		if told < m.Depth { // after an error it would come again, and then be no echo
+	if m.Depth >= shard.DefaultMaxDepth {
+		// Anybody can claim hops, so they must not make the event of a trigger a dead letter.
+		if m.Event != nil && event.Depth(*m.Event) < shard.DefaultMaxDepth {
 			defer done(nil)
 			done = func(error) {}
 		}
@@ -353,7 +351,6 @@ func (f *flow) send(ctx context.Context, r *Rule, sink *eventing.Sink, ev *recor
 	case toPublish:
 		return f.e.publish(ctx, a)
 	case toEntry:
-		f.e.echo(a)
 		return f.e.objects.write(ctx, a)
 	}
 	return f.e.objects.call(ctx, a, "rule:"+r.Name+":"+a.Event.ID)

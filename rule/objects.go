@@ -3,6 +3,7 @@ package rule
 import (
 	"context"
 	"errors"
+	"strconv"
 	"strings"
 	"time"
 
@@ -107,7 +108,10 @@ func (o objects) ask(ctx context.Context, a *Action, key string, payload []byte,
 	if err != nil {
 		return zenoh.Sample{}, fault.Wrap(fault.InvalidArgument, err, "address")
 	}
-	attached := map[string]string{keys.Code: ""} // asks for the codes of errors
+	attached := map[string]string{
+		keys.Code:  "", // asks for the codes of errors
+		keys.Depth: strconv.FormatUint(uint64(a.depth), 10),
+	}
 	if a.traceparent != "" {
 		attached[keys.Traceparent] = a.traceparent
 	}

@@ -2,6 +2,7 @@ package rule
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"io"
 	"net/http"
@@ -173,28 +174,139 @@ rules:
 	}
 }
 
-// A rule that writes the entry from whose changes it comes ends, although the grid publishes
-// changes without their depth. Other rules on the entry do not hide that.
+// A rule that writes the entry from whose changes it comes ends. Other rules on the entry do not
+// hide that, and the next value of the device begins anew.
 func TestEchoes(t *testing.T) {
 	r := newRig(t, Config{}, `
 rules:
-- {name: a, from: {key: "factory.machine/{m}/speed"}, when: value > 100, to: {publish: fast}}
-- {name: b, from: {key: "factory.machine/{m}/speed"}, when: value > 100, to: {publish: fast}}
-- {name: echo, from: {key: "factory.machine/{m}/speed"}, to: {entry: "factory.machine/{m}/speed", value: value}}
-- {name: z, from: {key: "factory.machine/{m}/speed"}, when: value > 100, to: {publish: fast}}`)
+- {name: a, from: {key: "factory.robot/{m}/speed"}, when: value > 100, to: {publish: fast}}
+- {name: b, from: {key: "factory.robot/{m}/speed"}, when: value > 100, to: {publish: fast}}
+- {name: echo, from: {key: "factory.robot/{m}/speed"}, to: {entry: "factory.robot/{m}/speed", value: value}}
+- {name: z, from: {key: "factory.robot/{m}/speed"}, when: value > 100, to: {publish: fast}}`)
 	grid := r.machines(nil)
-	r.put("factory.machine/m1/speed", "7")
-	for n := range 10 { // the part of the grid
-		r.until("echo", "it is written", func(s Status) bool { return s.Delivered == uint64(n)+1 })
-		r.put("factory.machine/m1/speed", entry(t, grid, "m1", "speed"))
+	if err := grid.Deploy(t.Context(), odgm.Class{Name: "factory.robot", Package: "factory", Devices: &odgm.Devices{}}); err != nil {
+		t.Fatal(err)
 	}
-	r.until("echo", "the loop has ended", func(s Status) bool { return s.Dropped["loop"] == 1 && s.Delivered == 10 })
-	r.put("factory.machine/m1/speed", "8")
-	r.until("echo", "the device is heard", func(s Status) bool { return s.Delivered == 11 })
+	m1 := odgm.Target{Class: "factory.robot", Partition: odgm.AnyPartition, ID: "m1"}
+	for n := range uint64(2) {
+		if _, err := grid.Write(t.Context(), m1, object.Change{Puts: []object.Entry{{Key: "speed", Data: []byte("7")}}}, odgm.WriteOptions{}); err != nil {
+			t.Fatal(err)
+		}
+		r.until("echo", "the loop has ended", func(s Status) bool { return s.Dropped["loop"] == n+1 && s.Delivered == 10*(n+1) })
+	}
 }
 
-// A rule that gets the events of the entries which it writes ends, although the grid counts their
-// depth anew. All rounds are in one trace.
+// Loops through calls end, without making the events of triggers dead letters.
+func TestLoopsThroughCalls(t *testing.T) {
+	const onEntry, onEvent = `{key: "factory.lamp/l1/n"}`, `{event: {}}`
+	for name, c := range map[string]struct {
+		from, method string
+		target       *record.Target // of a trigger on all entries
+		rounds       uint64
+	}{
+		"a method writes the entry":  {onEntry, "count", nil, 10},
+		"a request of the method":    {onEntry, "request", nil, 10},
+		"a call of the method":       {onEntry, "nest", nil, 10},
+		"a trigger sends an event":   {onEvent, "count", &record.Target{Sink: "/rules/a"}, 5},
+		"a trigger calls a method":   {`{key: "factory.lamp/l2/n"}`, "count", &record.Target{Class: "factory.lamp", Object: "l2", Method: "count"}, 5},
+		"the entry of a device call": {`{key: "factory.lamp/l1/{path...}"}`, "blink", nil, 10},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newRig(t, Config{}, "rules: [{name: a, from: "+c.from+", to: {call: factory.lamp/l1/"+c.method+"}}]")
+			grid := r.machines(nil)
+			l1 := odgm.Target{Class: "factory.lamp", Partition: odgm.AnyPartition, ID: "l1"}
+			one := object.Change{Puts: []object.Entry{{Key: "n", Data: []byte("1")}}}
+			server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, request *http.Request) {
+				if request.URL.Path == "/rules/a" {
+					r.serve(w, request)
+					return
+				}
+				body, _ := io.ReadAll(request.Body)
+				form, _ := function.CallForm(request.Header.Get("Content-Type"))
+				made, err := function.DecodeCall(form, body, function.Limits{})
+				if err != nil {
+					t.Error(err)
+					return
+				}
+				chain, _ := call.Parse(request.Header.Get(function.HeaderChain))
+				reply := &function.Reply{}
+				switch made.Method {
+				case "request":
+					_, err = grid.Write(request.Context(), l1, one, odgm.WriteOptions{Chain: chain})
+				case "nest":
+					_, err = grid.InvokeAsync(request.Context(), call.Call{Method: "count", Chain: chain}, l1)
+				default:
+					reply.Set = []function.Entry{{Key: "n", Value: function.Value{Data: []byte("1")}}}
+				}
+				if err != nil {
+					t.Error(err)
+				}
+				w.Header().Set("Content-Type", form.ReplyType())
+				_, _ = w.Write(function.EncodeReply(form, reply))
+			}))
+			pool := &http.Transport{}
+			t.Cleanup(func() {
+				_ = grid.Undeploy(context.Background(), l1.Class, true)
+				pool.CloseIdleConnections()
+				server.Close()
+			})
+			lamps := odgm.Class{Name: l1.Class, Package: "factory", Devices: &odgm.Devices{}, Methods: map[string]call.Method{"blink": {Name: "blink", Device: true}}}
+			for _, name := range []string{"count", "request", "nest"} {
+				lamps.Methods[name] = call.Method{Name: name, Function: "fn", URL: server.URL, Transport: pool}
+			}
+			if c.target != nil {
+				if c.target.GetSink() != "" {
+					c.target.Sink = server.URL + c.target.GetSink()
+				}
+				for _, on := range []oprc.EventType{oprc.EventType_EVENT_TYPE_DATA_CREATE, oprc.EventType_EVENT_TYPE_DATA_UPDATE} {
+					lamps.Triggers = append(lamps.Triggers, &record.ClassTrigger{Name: on.String(), On: on, Condition: `object == "l1"`, Target: c.target})
+				}
+			}
+			if err := grid.Deploy(t.Context(), lamps); err != nil {
+				t.Fatal(err)
+			}
+			if _, err := grid.Write(t.Context(), l1, one, odgm.WriteOptions{}); err != nil {
+				t.Fatal(err)
+			}
+			r.until("a", "the loop has ended or goes on", func(s Status) bool { return s.Dropped["loop"] > 0 && s.Delivered >= c.rounds || s.Delivered > 30 })
+			if s := r.status("a"); s.Delivered != c.rounds {
+				t.Errorf("the rule has had %d rounds, want %d", s.Delivered, c.rounds)
+			}
+		})
+	}
+}
+
+// A client that claims many rounds stops no trigger, and the rule does not refuse its event, which
+// would become a dead letter.
+func TestClaimedRounds(t *testing.T) {
+	r := newRig(t, Config{}, "rules: [{name: a, from: {event: {}}, to: {publish: b}}]")
+	answers := make(chan int, 100)
+	back := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, request *http.Request) {
+		answer := httptest.NewRecorder()
+		r.serve(answer, request)
+		answers <- answer.Code
+	}))
+	t.Cleanup(back.Close)
+	if err := r.machines(nil).Deploy(t.Context(), odgm.Class{Name: "factory.lamp", Package: "factory", Devices: &odgm.Devices{}, Triggers: []*record.ClassTrigger{
+		{Name: "new", On: oprc.EventType_EVENT_TYPE_DATA_CREATE, Target: &record.Target{Sink: back.URL + "/rules/a"}},
+	}}); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := r.engine.objects.ask(t.Context(), &Action{depth: 1000}, "factory.lamp/l1/n", []byte("1"), nil); err != nil {
+		t.Fatal(err)
+	}
+	select {
+	case code := <-answers:
+		if s := r.status("a"); code != http.StatusAccepted || s.Dropped["loop"] != 1 {
+			t.Errorf("the answer is %d, and the rule has dropped %v", code, s.Dropped)
+		}
+	case <-time.After(30 * time.Second):
+		t.Fatal("the trigger sends no event")
+	}
+}
+
+// A rule that gets the events of the entries which it writes ends, with all rounds in one
+// trace.
 func TestLoopsThroughTriggers(t *testing.T) {
 	const trace = "0af7651916cd43dd8448eb211c80319c"
 	for name, to := range map[string]string{

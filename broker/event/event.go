@@ -51,6 +51,7 @@ const (
 	AttrObject    = "oaasobject"
 	AttrVersion   = "oaasversion"
 	AttrDepth     = "oaasdepth"
+	AttrHops      = "oaashops"
 	AttrKey       = "oaaskey"
 	AttrMethod    = "oaasmethod"
 	// AttrTraceparent is the attribute of the CloudEvents extension for distributed tracing.
@@ -95,7 +96,9 @@ type Change struct {
 	ContentType string
 	Time        time.Time
 	// Depth is the number of triggers that led to the change; 1 for a change made from outside.
-	Depth       uint32
+	Depth uint32
+	// Hops is the number of rules, and of triggers before them, that led to the change.
+	Hops        uint32
 	Traceparent string
 	// Subject and Extensions are the attributes of an emitted event.
 	Subject    string
@@ -160,6 +163,7 @@ func (c *Change) setExtensions(to map[string]any) {
 			to[name] = value
 		}
 	}
+	SetHops(to, c.Hops)
 	if c.Traceparent != "" {
 		to[AttrTraceparent] = c.Traceparent
 	}
@@ -187,8 +191,22 @@ func ValidName(name string) bool {
 
 // Depth returns the number of triggers that led to an event of this platform, and 0 for any other
 // event.
-func Depth(e Event) uint32 {
-	switch depth := e.Extensions[AttrDepth].(type) {
+func Depth(e Event) uint32 { return count(e.Extensions[AttrDepth]) }
+
+// Hops returns the number of rules, and of triggers before them, that led to an event and are not
+// in its depth.
+func Hops(e Event) uint32 { return count(e.Extensions[AttrHops]) }
+
+// SetHops sets that number among the extensions of an event. Most events have none.
+func SetHops(extensions map[string]any, hops uint32) {
+	if delete(extensions, AttrHops); hops > 0 {
+		extensions[AttrHops] = int32(min(hops, 1<<31-1))
+	}
+}
+
+// count returns the number in an attribute, or 0.
+func count(attribute any) uint32 {
+	switch depth := attribute.(type) {
 	case int32:
 		return uint32(max(depth, 0))
 	case string:

@@ -55,6 +55,9 @@ type Call struct {
 	Chain Chain
 	// Depth counts the triggers that led to this call.
 	Depth uint32
+	// Hops counts the rules, and the triggers before them, that led to this call. The grid only
+	// passes it on to changes and events, where rules end loops by it. So it needs no proof.
+	Hops uint32
 	// Caller is the caller as far as it is known: "external", "trigger", "timer" or the calling
 	// method.
 	Caller string

@@ -70,6 +70,9 @@ func (c *class) callOf(k keys.Key, payload []byte, beside map[string]string) (ca
 	if made.ContentType == "" {
 		made.ContentType = beside[keys.ContentType]
 	}
+	if len(made.Chain) == 0 { // as in writeOptions
+		made.Hops, made.Depth = made.Depth, 0
+	}
 	return made, t, err
 }
 

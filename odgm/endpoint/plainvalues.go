@@ -42,7 +42,11 @@ func (v *values) publish(ctx context.Context, change *odgm.Change) error {
 	if !v.c.addressed(change.Object, change.Partition) {
 		return nil
 	}
-	attachment := keys.EncodeAttachment(map[string]string{keys.Version: strconv.FormatUint(change.Version, 10)})
+	beside := version(change.Version)
+	if change.Depth > 0 {
+		beside[keys.Depth] = strconv.FormatUint(uint64(change.Depth), 10)
+	}
+	attachment := keys.EncodeAttachment(beside)
 	for i := range change.Entries {
 		e := &change.Entries[i]
 		address := device.Address{Class: v.c.name, Object: change.Object, Key: e.Key}.String()

@@ -170,8 +170,14 @@ func (c *class) change(ctx context.Context, s zenoh.Sample, key keys.Key, beside
 	return err
 }
 
+// writeOptions returns the options in an attachment. A depth without a chain is that of a rule. It
+// becomes the hops, because the grid ignores a depth without a proof.
 func writeOptions(beside map[string]string) (odgm.WriteOptions, error) {
-	return message.WriteOptions(func(name string) string { return beside[name] })
+	opt, err := message.WriteOptions(func(name string) string { return beside[name] })
+	if len(opt.Chain) == 0 {
+		opt.Hops, opt.Depth = opt.Depth, 0
+	}
+	return opt, err
 }
 
 // Limits of the warnings about ignored publications.

@@ -245,7 +245,7 @@ func (a *Async) submit(ctx context.Context, c *call.Call, patience time.Duration
 	}
 	inv := &record.Invocation{
 		Id: id, Object: c.Ref.ID, Method: c.Method, Payload: c.Payload, ContentType: storable(c.ContentType), Options: storableOptions(c.Options),
-		Traceparent: traceparent(ctx), Depth: c.Depth, Caller: c.Caller, Client: c.Client, Subject: c.Subject, Issuer: c.Issuer, Fingerprint: Fingerprint(c.Method, c.ContentType, c.Payload),
+		Traceparent: traceparent(ctx), Depth: c.Depth, Hops: c.Hops, Caller: c.Caller, Client: c.Client, Subject: c.Subject, Issuer: c.Issuer, Fingerprint: Fingerprint(c.Method, c.ContentType, c.Payload),
 		Created: a.cfg.Executor.cfg.Now().UnixNano(), State: record.InvocationState_INVOCATION_STATE_PENDING,
 		Unique: c.Invocation == "" && c.IdempotencyKey == "" || c.Unique, Group: c.Group, Rule: c.Rule,
 	}
@@ -514,7 +514,7 @@ func (a *Async) tryOnce(ctx context.Context, id string) error {
 		ID: id, Ref: object.Ref{Class: a.cfg.Class, Partition: a.cfg.Partition, ID: inv.GetObject()}, Method: inv.GetMethod(),
 		Payload: inv.GetPayload(), ContentType: inv.GetContentType(), Options: inv.GetOptions(), Invocation: id,
 		Unique: inv.GetUnique(), Group: inv.GetGroup(), Depth: inv.GetDepth(), Caller: inv.GetCaller(), Client: inv.GetClient(),
-		Subject: inv.GetSubject(), Issuer: inv.GetIssuer(), Rule: inv.GetRule(),
+		Subject: inv.GetSubject(), Issuer: inv.GetIssuer(), Rule: inv.GetRule(), Hops: inv.GetHops(),
 	}
 	c.Request = requestOf(inv.GetHeader())
 	m, err := a.cfg.Method(c.Method)

@@ -58,6 +58,16 @@ func (x *Executor) Caller(chain call.Chain) (hop call.Hop, found bool, err error
 	return hop, true, x.cfg.Boxes.Running(hop)
 }
 
+// Hops returns [call.Call.Hops] of the call that makes a request with this chain, if that call runs
+// in this process. Functions do not know the number, so they cannot pass it on.
+func (x *Executor) Hops(chain call.Chain) (hops uint32) {
+	if by, chained := chain.Caller(); chained {
+		stored, _ := x.hops.Load(by.Call)
+		hops, _ = stored.(uint32)
+	}
+	return hops
+}
+
 // Prove returns a hop that proves to a grid with the same secret that the platform itself makes a
 // call on behalf of an object. The hop has what in place of the method. No running call has the id
 // of such a hop, so a grid that has the object's class refuses it as stale.

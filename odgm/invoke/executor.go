@@ -12,6 +12,7 @@ import (
 	"crypto/rand"
 	"log/slog"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -91,7 +92,8 @@ type Executor struct {
 	tracer  trace.Tracer
 	peers   peers
 	once    once
-	key     Key // for the proofs of this process's calls
+	key     Key      // for the proofs of this process's calls
+	hops    sync.Map // of the running calls that have some, by their tokens
 }
 
 // New returns an executor.
@@ -177,6 +179,10 @@ func (x *Executor) run(ctx context.Context, sh Shard, m call.Method, c call.Call
 			r.turn.Done()
 		}
 	}()
+	if c.Hops > 0 {
+		x.hops.Store(r.token, c.Hops)
+		defer x.hops.Delete(r.token)
+	}
 	wanted := true
 	if by := c.Timer; by != nil {
 		owner := c.Ref.ID
@@ -265,7 +271,7 @@ func (r *running) recordFailure(ctx context.Context, failure *fault.Error) {
 // failedCommand returns the command that records the failure of a call.
 func failedCommand(ctx context.Context, c *call.Call, failure *fault.Error) *record.Command {
 	return &record.Command{Body: &record.Command_Failed{Failed: &record.Failed{
-		Object: c.Ref.ID, Method: c.Method, Invocation: c.Invocation, Depth: c.Depth, Traceparent: traceparent(ctx),
+		Object: c.Ref.ID, Method: c.Method, Invocation: c.Invocation, Depth: c.Depth, Hops: c.Hops, Traceparent: traceparent(ctx),
 		Failure: &record.Failure{
 			Code: string(failure.Code), Message: storable(failure.Message), Status: int32(failure.Status), Body: failure.Body,
 			ContentType: storable(failure.ContentType),

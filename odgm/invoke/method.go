@@ -238,7 +238,7 @@ func (r *running) writeCommand(ctx context.Context, out *outcome, key string, fi
 	write.Timers = out.timers
 	write.Object, write.Deletes, write.NoCreate = c.Ref.ID, reply.Delete, true
 	write.Depth, write.Traceparent, write.Call, write.Caller, write.Client = c.Depth, traceparent(ctx), c.ID, c.Caller, c.Client
-	write.Puts = putsOf(reply.Set)
+	write.Puts, write.Hops = putsOf(reply.Set), c.Hops
 	for i := range reply.Events {
 		e := &reply.Events[i]
 		write.Emits = append(write.Emits, &record.Emit{

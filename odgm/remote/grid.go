@@ -45,12 +45,13 @@ func (c *Client) Write(ctx context.Context, t odgm.Target, change object.Change,
 	return c.write(ctx, t, &message.Write{
 		Puts: entriesOf(change.Puts), Deletes: change.Deletes, Triggers: change.Triggers, Expect: expectOf(&change.Expect), Life: change.Expect.Life, Merge: change.Merge,
 		NoCreate: change.NoCreate, Chain: opt.Chain.String(), Depth: opt.Depth, Presence: presenceOf(change.Presence), Via: opt.Via, Client: opt.Client,
+		Hops: opt.Hops,
 	})
 }
 
 // Delete deletes an object. It fails if version is not nil, as gRPC has no conditional deletion.
 func (c *Client) Delete(ctx context.Context, t odgm.Target, e object.Expect, opt odgm.WriteOptions) (odgm.Written, error) {
-	return c.write(ctx, t, &message.Write{DeleteObject: true, Expect: expectOf(&e), Life: e.Life, Chain: opt.Chain.String(), Depth: opt.Depth, Client: opt.Client})
+	return c.write(ctx, t, &message.Write{DeleteObject: true, Expect: expectOf(&e), Life: e.Life, Chain: opt.Chain.String(), Depth: opt.Depth, Hops: opt.Hops, Client: opt.Client})
 }
 
 func (c *Client) write(ctx context.Context, t odgm.Target, w *message.Write) (odgm.Written, error) {
@@ -88,7 +89,7 @@ func (c *Client) invoke(ctx context.Context, k *call.Call, t odgm.Target, async 
 	m := &message.Invoke{
 		Id: k.ID, Method: k.Method, Payload: k.Payload, ContentType: []byte(k.ContentType), Options: k.Options, IdempotencyKey: k.IdempotencyKey,
 		Chain: k.Chain.String(), Depth: k.Depth, Async: async, Delay: int64(k.Delay), Client: k.Client, Subject: k.Subject, Issuer: k.Issuer,
-		Rule: k.Rule,
+		Rule: k.Rule, Hops: k.Hops,
 	}
 	if k.Bulk != nil {
 		m.Where, m.Every = &k.Bulk.Where, int64(k.Bulk.Every)

@@ -273,7 +273,7 @@ func (s *Server) write(ctx context.Context, t odgm.Target, req *message.Request,
 	if err != nil {
 		return err
 	}
-	opt.Via, opt.Client = w.GetVia(), w.GetClient()
+	opt.Via, opt.Client, opt.Hops = w.GetVia(), w.GetClient(), w.GetHops()
 	var done odgm.Written
 	switch {
 	case w.GetDeleteObject():
@@ -295,7 +295,7 @@ func (s *Server) invoke(ctx context.Context, t odgm.Target, m *message.Invoke, r
 	c := call.Call{
 		ID: m.GetId(), Method: m.GetMethod(), Payload: m.GetPayload(), ContentType: string(m.GetContentType()), Options: m.GetOptions(),
 		IdempotencyKey: m.GetIdempotencyKey(), Chain: chain, Depth: m.GetDepth(), Delay: time.Duration(m.GetDelay()), Client: m.GetClient(),
-		Subject: m.GetSubject(), Issuer: m.GetIssuer(), Rule: m.GetRule(),
+		Subject: m.GetSubject(), Issuer: m.GetIssuer(), Rule: m.GetRule(), Hops: m.GetHops(),
 	}
 	if m.Where != nil {
 		c.Bulk = &call.Bulk{Where: m.GetWhere(), Every: time.Duration(m.GetEvery())}

@@ -34,7 +34,7 @@ func (m *Machine) failed(tx engine.Tx, now int64, failure *record.Failed) (Resul
 		}
 		ends = 1
 	}
-	f := m.newEventWriter(tx, now, failure.GetObject(), meta.GetVersion(), failure.GetDepth(), failure.GetTraceparent(), triggers)
+	f := m.newEventWriter(tx, now, failure.GetObject(), meta.GetVersion(), failure, triggers)
 	text := []byte(failure.GetFailure().GetMessage())
 	if err := f.methodEnded(oprc.EventType_EVENT_TYPE_FUNC_ERROR, failure.GetMethod(), text, "text/plain; charset=utf-8"); err != nil {
 		return Result{}, err

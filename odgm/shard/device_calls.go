@@ -51,7 +51,7 @@ func (m *Machine) openCall(tx engine.Tx, now int64, inv *record.Invocation) erro
 	}
 	_, err := m.writeWithin(tx, now, &record.Write{
 		Object: inv.GetObject(), Puts: []*record.Put{{Key: inv.GetEntry(), Data: data, Device: &record.DeviceValue{Call: inv.GetId()}}},
-		Depth: inv.GetDepth(), Traceparent: inv.GetTraceparent(), Call: inv.GetId(), Caller: inv.GetCaller(), Client: inv.GetClient(),
+		Depth: inv.GetDepth(), Hops: inv.GetHops(), Traceparent: inv.GetTraceparent(), Call: inv.GetId(), Caller: inv.GetCaller(), Client: inv.GetClient(),
 	})
 	if err != nil {
 		return err
@@ -95,7 +95,7 @@ func (m *Machine) failCall(tx engine.Tx, now int64, inv *record.Invocation, why 
 		return why
 	}
 	_, err := m.failed(tx, now, &record.Failed{
-		Object: inv.GetObject(), Method: inv.GetMethod(), Invocation: inv.GetId(), Depth: inv.GetDepth(), Traceparent: inv.GetTraceparent(),
+		Object: inv.GetObject(), Method: inv.GetMethod(), Invocation: inv.GetId(), Depth: inv.GetDepth(), Hops: inv.GetHops(), Traceparent: inv.GetTraceparent(),
 		Failure: &record.Failure{Code: string(failure.Code), Message: failure.Message, Status: int32(failure.Status), Body: failure.Body, ContentType: failure.ContentType},
 	})
 	return err
@@ -103,7 +103,10 @@ func (m *Machine) failCall(tx engine.Tx, now int64, inv *record.Invocation, why 
 
 // closeCall deletes the entry of a call that has ended.
 func (m *Machine) closeCall(tx engine.Tx, now int64, inv *record.Invocation) error {
-	_, err := m.writeWithin(tx, now, &record.Write{Object: inv.GetObject(), Deletes: []string{inv.GetEntry()}, NoCreate: true, Call: inv.GetId(), Caller: inv.GetCaller(), Client: inv.GetClient()})
+	_, err := m.writeWithin(tx, now, &record.Write{
+		Object: inv.GetObject(), Deletes: []string{inv.GetEntry()}, NoCreate: true, Call: inv.GetId(), Caller: inv.GetCaller(), Client: inv.GetClient(),
+		Hops: inv.GetHops(),
+	})
 	return passed(err)
 }
 
@@ -157,7 +160,7 @@ func (m *Machine) succeed(tx engine.Tx, now int64, inv *record.Invocation, versi
 	if err != nil {
 		return err
 	}
-	f := m.newEventWriter(tx, now, inv.GetObject(), version, inv.GetDepth(), inv.GetTraceparent(), triggers)
+	f := m.newEventWriter(tx, now, inv.GetObject(), version, inv, triggers)
 	if err := f.methodEnded(oprc.EventType_EVENT_TYPE_FUNC_COMPLETE, inv.GetMethod(), payload, outcome.GetContentType()); err != nil {
 		return err
 	}

@@ -46,7 +46,7 @@ type eventWriter struct {
 	time        int64
 	object      string
 	version     uint64
-	depth       uint32
+	depth, hops uint32
 	traceparent string
 	triggers    *oprc.ObjectEvent
 
@@ -56,8 +56,17 @@ type eventWriter struct {
 	open *undecided
 }
 
-func (m *Machine) newEventWriter(tx engine.Tx, now int64, id string, version uint64, depth uint32, traceparent string, triggers *oprc.ObjectEvent) *eventWriter {
-	return &eventWriter{machine: m, tx: tx, time: now, object: id, version: version, depth: depth, traceparent: traceparent, triggers: triggers}
+// origin is a command or call that knows what has led to it.
+type origin interface {
+	GetDepth() uint32
+	GetHops() uint32
+	GetTraceparent() string
+}
+
+func (m *Machine) newEventWriter(tx engine.Tx, now int64, id string, version uint64, of origin, triggers *oprc.ObjectEvent) *eventWriter {
+	return &eventWriter{
+		machine: m, tx: tx, time: now, object: id, version: version, depth: of.GetDepth(), hops: of.GetHops(), traceparent: of.GetTraceparent(), triggers: triggers,
+	}
 }
 
 // watchesEntries reports whether any trigger can react to changes of entries.
@@ -257,7 +266,7 @@ func (f *eventWriter) stamp(ev *record.Event) {
 		ev.Id = strconv.FormatInt(f.time, 36) + "-" + strconv.FormatUint(ev.GetSeq(), 36)
 	}
 	ev.Class, ev.Partition, ev.Object, ev.Version = f.machine.class, f.machine.partition, f.object, f.version
-	ev.Time, ev.Depth, ev.Traceparent = f.time, f.depth+1, f.traceparent
+	ev.Time, ev.Depth, ev.Hops, ev.Traceparent = f.time, f.depth+1, f.hops, f.traceparent
 }
 
 // finish sets the counters of the machine if events have been fired.

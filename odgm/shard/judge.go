@@ -78,7 +78,7 @@ func (m *Machine) checkConditions(w *record.Write, version uint64, changes []cha
 	if len(changes) > 0 {
 		version++
 	}
-	f := m.newEventWriter(nil, 0, w.GetObject(), version, 0, "", nil)
+	f := m.newEventWriter(nil, 0, w.GetObject(), version, w, nil)
 	f.open = &undecided{}
 	for i := range changes {
 		err := f.entryChanged(&changes[i])

@@ -169,7 +169,7 @@ func (m *Machine) commitWrite(tx engine.Tx, now int64, w *record.Write, meta *re
 		}
 	}
 	result.Version = meta.GetVersion()
-	f := m.newEventWriter(tx, now, w.GetObject(), meta.GetVersion(), w.GetDepth(), w.GetTraceparent(), triggers)
+	f := m.newEventWriter(tx, now, w.GetObject(), meta.GetVersion(), w, triggers)
 	for i := range changes {
 		if w.GetRestored() {
 			break
@@ -192,7 +192,7 @@ func (m *Machine) commitWrite(tx engine.Tx, now int64, w *record.Write, meta *re
 // and logs the change.
 func (m *Machine) finishCall(tx engine.Tx, now int64, w *record.Write, f *eventWriter, changes []change, result *Result) error {
 	if f == nil {
-		f = m.newEventWriter(tx, now, w.GetObject(), result.Version, w.GetDepth(), w.GetTraceparent(), nil)
+		f = m.newEventWriter(tx, now, w.GetObject(), result.Version, w, nil)
 	}
 	if done := w.GetCompletion(); done != nil {
 		if err := m.storeOutcome(tx, now, w.GetObject(), result.Version, done); err != nil {
@@ -209,7 +209,7 @@ func (m *Machine) finishCall(tx engine.Tx, now int64, w *record.Write, f *eventW
 	}
 	result.Events = f.fired
 	f.finish()
-	c := &record.Change{Object: w.GetObject(), Version: result.Version, Method: endOf(w.GetCompletion()), Created: result.Created}
+	c := &record.Change{Object: w.GetObject(), Version: result.Version, Method: endOf(w.GetCompletion()), Created: result.Created, Depth: f.depth + f.hops}
 	return m.logChange(now, c, changes, w.GetVia())
 }
 
@@ -356,7 +356,7 @@ func (m *Machine) replaceTriggers(tx engine.Tx, w *record.Write, meta *record.Me
 // deletePart deletes the first entries of an object that has too many for one command: up to
 // maxEntries or 4 MiB of data, because their old values are read. The caller repeats the command.
 func (m *Machine) deletePart(tx engine.Tx, now int64, w *record.Write) (Result, error) {
-	part := &record.Write{Object: w.GetObject(), NoCreate: true, Depth: w.GetDepth(), Traceparent: w.GetTraceparent(), Caller: w.GetCaller(), Client: w.GetClient()}
+	part := &record.Write{Object: w.GetObject(), NoCreate: true, Depth: w.GetDepth(), Hops: w.GetHops(), Traceparent: w.GetTraceparent(), Caller: w.GetCaller(), Client: w.GetClient()}
 	prefix := entryPrefix(w.GetObject())
 	size := 0
 	err := tx.Scan(prefix, after(prefix), func(key, value []byte) bool {
@@ -394,7 +394,7 @@ func (m *Machine) deleteObject(tx engine.Tx, now int64, w *record.Write, meta *r
 	if err != nil {
 		return Result{}, err
 	}
-	f := m.newEventWriter(tx, now, id, version, w.GetDepth(), w.GetTraceparent(), triggers)
+	f := m.newEventWriter(tx, now, id, version, w, triggers)
 	gone, err := m.fireDeletions(tx, id, f)
 	if err == nil && w.GetExpired() {
 		err = f.expired(nil)
@@ -434,7 +434,7 @@ func (m *Machine) deleteObject(tx engine.Tx, now int64, w *record.Write, meta *r
 	}
 	result.Events = f.fired
 	f.finish()
-	return result, m.logChange(now, &record.Change{Object: id, Version: version, Deleted: true}, gone, "")
+	return result, m.logChange(now, &record.Change{Object: id, Version: version, Deleted: true, Depth: f.depth + f.hops}, gone, "")
 }
 
 // fireDeletions fires the events for the deletion of each entry of an object and returns the

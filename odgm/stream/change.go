@@ -47,6 +47,8 @@ type Change struct {
 	// Version is the version of the object after the change.
 	Version uint64
 	Time    time.Time
+	// Depth is the number of rules and triggers that led to the change.
+	Depth uint32
 	// Began and Ended report that the change created or deleted the object. Those of earlier
 	// releases do not report it.
 	Began, Ended bool
@@ -96,7 +98,7 @@ func changesOf(class string, partition uint32, commit shard.Changes) []*Change {
 	changes := make([]*Change, len(commit.Changes))
 	for i, r := range commit.Changes {
 		changes[i] = &Change{
-			Class: class, Partition: partition, Seq: commit.First + uint64(i), Object: r.GetObject(), Version: r.GetVersion(),
+			Class: class, Partition: partition, Seq: commit.First + uint64(i), Object: r.GetObject(), Version: r.GetVersion(), Depth: r.GetDepth(),
 			Time: time.Unix(0, commit.Time), Began: r.GetCreated(), Ended: r.GetDeleted(), Entries: entriesOf(r.GetEntries()), Method: endOf(r.GetMethod()),
 		}
 	}
@@ -105,7 +107,7 @@ func changesOf(class string, partition uint32, commit shard.Changes) []*Change {
 
 // Record returns the change in the form of the partition's log.
 func (c *Change) Record() *record.Change {
-	r := &record.Change{Object: c.Object, Version: c.Version, Created: c.Began, Deleted: c.Ended, Entries: make([]*record.EntryChange, len(c.Entries))}
+	r := &record.Change{Object: c.Object, Version: c.Version, Depth: c.Depth, Created: c.Began, Deleted: c.Ended, Entries: make([]*record.EntryChange, len(c.Entries))}
 	for i := range c.Entries {
 		e := &c.Entries[i]
 		r.Entries[i] = &record.EntryChange{Key: e.Key, Kind: kinds[e.Action], Value: e.Value, Via: e.Via, Measured: e.Measured}

@@ -94,7 +94,7 @@ func (f *Filter) narrow(c *Change) *Change {
 	case kept == len(c.Entries) && method == (c.Method != nil):
 		return c
 	}
-	narrow := &Change{Class: c.Class, Partition: c.Partition, Seq: c.Seq, Object: c.Object, Version: c.Version, Time: c.Time}
+	narrow := &Change{Class: c.Class, Partition: c.Partition, Seq: c.Seq, Object: c.Object, Version: c.Version, Time: c.Time, Depth: c.Depth}
 	if method {
 		narrow.Method = c.Method
 	}
