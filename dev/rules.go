@@ -70,7 +70,7 @@ func (r *rules) forward(ctx context.Context, p mqtt.Publication) (taken bool, er
 	if len(p.Payload) == 0 { // as for entries
 		p.Payload = nil
 	}
-	return r.engine.Forward(ctx, p.ID, p.Topic, p.Payload)
+	return r.engine.Forward(ctx, p.ID, p.Topic, p.Payload, p.Measured)
 }
 
 // getRules answers with the state of the rules.

@@ -28,6 +28,7 @@ import (
 	"github.com/hpcclab/oaas-go/broker/event"
 	"github.com/hpcclab/oaas-go/broker/keys"
 	"github.com/hpcclab/oaas-go/broker/zenoh"
+	"github.com/hpcclab/oaas-go/broker/zenoh/wire"
 	"github.com/hpcclab/oaas-go/odgm/engine"
 	"github.com/hpcclab/oaas-go/odgm/engine/backend"
 	"github.com/hpcclab/oaas-go/odgm/shard"
@@ -170,14 +171,20 @@ func (e *Engine) Close(ctx context.Context) error {
 // publishes it there. taken is false if no rule is on the key; then nothing happens. Otherwise it
 // returns once all rules on the key have it on disk or delivered it; after an error the sender
 // should repeat it, with the same id, so that each rule takes it once. A payload of nil deletes the
-// key.
-func (e *Engine) Forward(ctx context.Context, id, key string, payload []byte) (taken bool, err error) {
+// key. measured is the time of the message; zero means now.
+func (e *Engine) Forward(ctx context.Context, id, key string, payload []byte, measured time.Time) (taken bool, err error) {
 	if err := CheckKey(key); err != nil {
 		return false, fault.Wrap(fault.InvalidArgument, err, "key")
 	}
+	var stamp zenoh.Timestamp
+	if measured.IsZero() {
+		measured = time.Now()
+	} else {
+		stamp = zenoh.Timestamp{Time: wire.NTP64(measured), ID: e.cfg.Session.ZID()}
+	}
 	var taking []func() error
 	for _, f := range e.all() {
-		if m := (&Message{Key: key, Payload: payload, ID: id, Time: time.Now()}); f.rule.Load().Takes(m) {
+		if m := (&Message{Key: key, Payload: payload, ID: id, Time: measured}); f.rule.Load().Takes(m) {
 			taking = append(taking, begin(f.acceptOnce, m))
 		}
 	}
@@ -192,7 +199,7 @@ func (e *Engine) Forward(ctx context.Context, id, key string, payload []byte) (t
 	if err != nil {
 		return true, err
 	}
-	return true, e.put(ctx, key, payload, "", nil, zenoh.LocalityRemote) // the rules of this engine have it
+	return true, e.put(ctx, key, payload, "", nil, stamp, zenoh.LocalityRemote) // the rules of this engine have it
 }
 
 // isBusy reports whether a message can be taken later, unlike one that a rule cannot read.
@@ -236,7 +243,7 @@ func (e *Engine) Receive(name string, events []event.Event) error {
 
 // publish publishes the data of an action.
 func (e *Engine) publish(ctx context.Context, a *Action) error {
-	return e.put(ctx, a.Address, a.Event.Data, a.Event.DataContentType, besideOf(a.depth, a.traceparent), zenoh.LocalityAny)
+	return e.put(ctx, a.Address, a.Event.Data, a.Event.DataContentType, besideOf(a.depth, a.traceparent), zenoh.Timestamp{}, zenoh.LocalityAny)
 }
 
 // besideOf returns the attachment of a publication. Most have no trace, and one of a few depths.
@@ -258,17 +265,17 @@ var untraced = sync.OnceValue(func() (all [shard.DefaultMaxDepth + 1][]byte) {
 	return all
 })
 
-func (e *Engine) put(ctx context.Context, key string, payload []byte, contentType string, beside []byte, to zenoh.Locality) error {
+func (e *Engine) put(ctx context.Context, key string, payload []byte, contentType string, beside []byte, at zenoh.Timestamp, to zenoh.Locality) error {
 	expr, err := zenoh.NewKeyExpr(key)
 	if err != nil {
 		return fault.Wrap(fault.InvalidArgument, err, "key %q", key)
 	}
 	if payload == nil {
 		err = e.cfg.Session.Delete(ctx, expr, &zenoh.DeleteOptions{
-			Attachment: beside, CongestionControl: zenoh.CongestionControlBlock, AllowedDestination: to,
+			Attachment: beside, Timestamp: at, CongestionControl: zenoh.CongestionControlBlock, AllowedDestination: to,
 		})
 	} else {
-		o := &zenoh.PutOptions{Attachment: beside, CongestionControl: zenoh.CongestionControlBlock, AllowedDestination: to}
+		o := &zenoh.PutOptions{Attachment: beside, Timestamp: at, CongestionControl: zenoh.CongestionControlBlock, AllowedDestination: to}
 		if mediaType, _, _ := strings.Cut(contentType, ";"); mediaType != "" { // Zenoh has other parameters
 			o.Encoding = zenoh.NewEncoding(mediaType)
 		}

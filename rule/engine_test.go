@@ -142,7 +142,7 @@ func TestFullQueue(t *testing.T) {
 	if s := r.status("a"); s.QueuedBytes > 2000 {
 		t.Errorf("the status is %+v", s)
 	}
-	taken, err := r.engine.Forward(t.Context(), "", "f/1", make([]byte, 1000))
+	taken, err := r.engine.Forward(t.Context(), "", "f/1", make([]byte, 1000), time.Time{})
 	if !taken || fault.CodeOf(err) != fault.Busy || !strings.Contains(err.Error(), "the queue of rule a is full") {
 		t.Errorf("a message for a full queue: %v", err)
 	}
@@ -167,7 +167,7 @@ func TestRepeated(t *testing.T) {
 	good := newSink(t, nil)
 	r := newRig(t, Config{MaxQueue: 2000}, "rules:"+ruleTo("full", "f/*", away.URL, "")+ruleTo("good", "f/*", good.URL, ""))
 	for err := error(nil); fault.CodeOf(err) != fault.Busy; {
-		_, err = r.engine.Forward(t.Context(), "", "f/1", make([]byte, 500))
+		_, err = r.engine.Forward(t.Context(), "", "f/1", make([]byte, 500), time.Time{})
 	}
 	delivered := func() {
 		t.Helper()
@@ -175,7 +175,7 @@ func TestRepeated(t *testing.T) {
 	}
 	delivered()
 	for range 5 {
-		if _, err := r.engine.Forward(t.Context(), "a", "f/2", make([]byte, 600)); fault.CodeOf(err) != fault.Busy {
+		if _, err := r.engine.Forward(t.Context(), "a", "f/2", make([]byte, 600), time.Time{}); fault.CodeOf(err) != fault.Busy {
 			t.Errorf("a message for a full queue: %v", err)
 		}
 	}
@@ -430,10 +430,10 @@ func TestForward(t *testing.T) {
 	s := newSink(t, nil)
 	r := newRig(t, Config{}, "rules:"+ruleTo("a", "f/*", s.URL, ""))
 	next := r.subscribe("f/*")
-	if taken, err := r.engine.Forward(t.Context(), "", "g/1", []byte("5")); taken || err != nil {
+	if taken, err := r.engine.Forward(t.Context(), "", "g/1", []byte("5"), time.Time{}); taken || err != nil {
 		t.Errorf("a message without a rule: %v, %v", taken, err)
 	}
-	if taken, err := r.engine.Forward(t.Context(), "", "f/1", []byte("5")); !taken || err != nil {
+	if taken, err := r.engine.Forward(t.Context(), "", "f/1", []byte("5"), time.Time{}); !taken || err != nil {
 		t.Fatal(taken, err)
 	}
 	if sample := next(); sample.Payload().String() != "5" {
@@ -449,7 +449,7 @@ func TestForward(t *testing.T) {
 		}
 	}
 	for _, key := range []string{"", "/f", "f/*", "f//1", "f/#"} {
-		if _, err := r.engine.Forward(t.Context(), "", key, nil); fault.CodeOf(err) != fault.InvalidArgument {
+		if _, err := r.engine.Forward(t.Context(), "", key, nil, time.Time{}); fault.CodeOf(err) != fault.InvalidArgument {
 			t.Errorf("key %q: %v", key, err)
 		}
 	}

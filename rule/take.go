@@ -34,6 +34,9 @@ func (f *flow) answer(q *zenoh.Query, on zenoh.KeyExpr) {
 		return // it is not from a gateway
 	}
 	m := &Message{Key: key, Payload: q.Payload(), ID: beside[keys.MessageID], Time: time.Now()}
+	if at, err := time.Parse(time.RFC3339Nano, beside[keys.Time]); err == nil {
+		m.Time = at
+	}
 	if _, deleted := beside[keys.Deleted]; deleted {
 		m.Payload = nil
 	} else if m.Payload == nil {

@@ -16,8 +16,8 @@ const (
 	Chain          = "oaas-chain"
 	Depth          = "oaas-depth"
 	ContentType    = "content-type"
-	// Time is when a value was measured, in RFC 3339, in queries that write it at a plain address.
-	// A publication has a timestamp for that.
+	// Time is when a value was measured, in RFC 3339, in queries that write it at a plain address
+	// or pass it to rules. A publication has a timestamp for that.
 	Time = "oaas-time"
 	// Stored, with any value, marks a call that has succeeded when it is stored for the device that
 	// runs the method, which may be asleep. Calls of other methods are answered with their result.

@@ -11,6 +11,7 @@ import (
 	"github.com/hpcclab/oaas-go/api/fault"
 	"github.com/hpcclab/oaas-go/broker/keys"
 	"github.com/hpcclab/oaas-go/broker/zenoh"
+	"github.com/hpcclab/oaas-go/broker/zenoh/wire"
 	"github.com/hpcclab/oaas-go/gateway/mqtt"
 )
 
@@ -64,6 +65,9 @@ func (f *forwarder) pass(ctx context.Context, key zenoh.KeyExpr, p mqtt.Publicat
 	beside := map[string]string{keys.MessageID: p.ID}
 	if len(p.Payload) == 0 { // as for entries
 		beside[keys.Deleted] = "true"
+	}
+	if !p.Measured.IsZero() {
+		beside[keys.Time] = p.Measured.UTC().Format(time.RFC3339Nano)
 	}
 	o := &zenoh.GetOptions{Target: zenoh.QueryTargetAll, Consolidation: zenoh.ConsolidationNone, Payload: p.Payload, Attachment: keys.EncodeAttachment(beside)}
 	if deadline, ok := ctx.Deadline(); ok {
@@ -124,10 +128,14 @@ func (f *forwarder) publish(ctx context.Context, key zenoh.KeyExpr, p mqtt.Publi
 	} else if some, err := f.hasSubscriber(ctx, key); err != nil || !some {
 		return false, err
 	}
+	var at zenoh.Timestamp
+	if !p.Measured.IsZero() {
+		at = zenoh.Timestamp{Time: wire.NTP64(p.Measured), ID: f.session.ZID()}
+	}
 	if len(p.Payload) == 0 {
-		err = f.session.Delete(ctx, key, &zenoh.DeleteOptions{CongestionControl: zenoh.CongestionControlBlock, Attachment: beside})
+		err = f.session.Delete(ctx, key, &zenoh.DeleteOptions{CongestionControl: zenoh.CongestionControlBlock, Attachment: beside, Timestamp: at})
 	} else {
-		err = f.session.Put(ctx, key, p.Payload, &zenoh.PutOptions{CongestionControl: zenoh.CongestionControlBlock, Attachment: beside})
+		err = f.session.Put(ctx, key, p.Payload, &zenoh.PutOptions{CongestionControl: zenoh.CongestionControlBlock, Attachment: beside, Timestamp: at})
 	}
 	if err != nil {
 		return false, fault.Wrap(fault.Unavailable, err, "publish %s on Zenoh", key)

@@ -181,3 +181,45 @@ func TestForward(t *testing.T) {
 		}
 	}
 }
+
+// Rules get the time of a measurement, with QoS 0 and 1.
+func TestForwardTheTime(t *testing.T) {
+	n := newNetwork(t)
+	times := make(chan string, 2)
+	sink := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { times <- r.Header.Get("Ce-Time") }))
+	defer sink.Close()
+	rules, err := rule.Parse(fmt.Appendf(nil, "rules: [{name: all, from: {key: 'f/*'}, to: {sink: %q}}]", sink.URL), "rules.yaml", ".")
+	if err != nil {
+		t.Fatal(err)
+	}
+	session := n.open()
+	engine, err := rule.Open(rule.Config{Session: session, Folder: t.TempDir()})
+	if err != nil {
+		t.Fatal(err)
+	}
+	n.closing(engine.Close)
+	if err := engine.Apply(t.Context(), rules); err != nil {
+		t.Fatal(err)
+	}
+	replies, err := session.Liveliness().Get(t.Context(), zenoh.MustKeyExpr("none"), nil, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for range replies { // the router knows of the rule when it has answered
+	}
+	f := newForwarder(n.open())
+	for _, id := range []string{"", "1"} {
+		p := mqtt.Publication{Topic: "f/1", Payload: []byte("1"), ID: id, Measured: time.Date(2020, 1, 31, 12, 0, 0, 0, time.UTC)}
+		if taken, err := f.forward(t.Context(), p); !taken || err != nil {
+			t.Fatal(taken, err)
+		}
+		select {
+		case at := <-times:
+			if at != "2020-01-31T12:00:00Z" {
+				t.Errorf("the event of the message with the id %q has the time %s", id, at)
+			}
+		case <-time.After(time.Minute):
+			t.Fatal("no event")
+		}
+	}
+}

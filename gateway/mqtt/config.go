@@ -56,6 +56,8 @@ type Publication struct {
 	// ID identifies a message that is acknowledged when it cannot be lost any more. It is empty for
 	// those with QoS 0.
 	ID string
+	// Measured is when the value was measured; zero if that is not known.
+	Measured time.Time
 }
 
 // DefaultConfig returns the defaults.

@@ -29,11 +29,10 @@ type inbox struct {
 // publication is a message from a client.
 type publication struct {
 	Publication
-	measured time.Time
-	id       uint16 // 0 with QoS 0
-	wrong    error  // why it is refused without being written
-	via      string // marks the client in the changes, if it wants no messages of its own
-	cost     int
+	id    uint16 // 0 with QoS 0
+	wrong error  // why it is refused without being written
+	via   string // marks the client in the changes, if it wants no messages of its own
+	cost  int
 
 	// guarded by the connection's mutex
 	ended  bool
@@ -69,10 +68,7 @@ func (c *conn) publish(m *packet.Message, cost int) (int, error) {
 	}
 	p := &publication{Publication: Publication{Client: c.session.id, Topic: m.Topic, Payload: m.Payload}, id: m.ID, cost: cost}
 	if text, given := m.Properties.User(timeProperty); given {
-		var err error
-		if p.measured, err = plain.ParseTime(text); err != nil {
-			p.wrong = fault.Wrap(fault.DecodeError, err, "user property %s", timeProperty)
-		}
+		p.Measured, p.wrong = measuredAt(text)
 	}
 	if c.session.local.Load() {
 		p.via = c.session.via()
@@ -102,6 +98,19 @@ func (c *conn) publish(m *packet.Message, cost int) (int, error) {
 		}
 	})
 	return 0, nil
+}
+
+// measuredAt parses the time of a measurement. The time of a wrong clock is brought into the range
+// of Zenoh's timestamps. One in the future counts as unknown, which means the arrival.
+func measuredAt(text string) (time.Time, error) {
+	at, err := plain.ParseTime(text)
+	if err != nil {
+		return at, fault.Wrap(fault.DecodeError, err, "user property %s", timeProperty)
+	}
+	if at.After(time.Now()) {
+		return time.Time{}, nil
+	}
+	return later(at, time.Unix(0, 1)), nil
 }
 
 // objectOf returns the part of a topic that names the object. The answers of a device to its calls
@@ -268,7 +277,7 @@ func (s *Server) writeOnce(ctx context.Context, p *publication) (outcome string,
 	if err != nil {
 		return refused, err
 	}
-	change, err := a.Write(&spec, p.Payload, p.measured)
+	change, err := a.Write(&spec, p.Payload, p.Measured)
 	if err == nil {
 		_, err = s.grid.Write(ctx, odgm.Target{Class: a.Class, Partition: odgm.AnyPartition, ID: a.Object}, change, odgm.WriteOptions{Via: p.via})
 	}
