@@ -199,7 +199,7 @@ func writeOf(ref object.Ref, change *object.Change) (*record.Write, error) {
 	}
 	w := &record.Write{
 		Object: ref.ID, Expect: expectOf(change.Expect), Triggers: triggers, Merge: change.Merge, NoCreate: change.NoCreate,
-		Puts: make([]*record.Put, 0, len(change.Puts)),
+		Puts: make([]*record.Put, 0, len(change.Puts)), DeletedAt: change.DeletedAt,
 	}
 	var seen map[string]bool
 	if len(change.Puts)+len(change.Deletes) > 1 {

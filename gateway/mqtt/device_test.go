@@ -238,6 +238,25 @@ func TestLateValues(t *testing.T) {
 	}
 }
 
+// A deletion removes no value that was measured after it.
+func TestLateDeletions(t *testing.T) {
+	r := newRig(t, nil)
+	c := r.client5("", nil)
+	at := func(year string) *paho.PublishProperties {
+		return &paho.PublishProperties{User: paho.UserProperties{{Key: "time", Value: year + "-01-31T12:00:00Z"}}}
+	}
+	c.publish("iot.thermostat/t1", `{"a": 1, "b": 2, "c": 3, "d": 4}`, at("2021"))
+	c.publish("iot.thermostat/t1", `{"a": null, "@time": "2020-01-31T12:00:00Z"}`, nil)
+	c.publish("iot.thermostat/t1/b", "", at("2020"))
+	c.publish("iot.thermostat/t1/c", "", at("2021"))
+	c.publish("iot.thermostat/t1/d", "", nil)
+	for key, want := range map[string]string{"a": "1", "b": "2", "c": "", "d": ""} {
+		if got := r.value("iot.thermostat/t1/" + key); got != want {
+			t.Errorf("%s is %q, want %q", key, got, want)
+		}
+	}
+}
+
 // transport answers the requests to a function in this process.
 type transport func(*http.Request) (*http.Response, error)
 

@@ -60,7 +60,7 @@ func (a Address) Change(payload []byte, measured time.Time) (object.Change, erro
 	at := nanoseconds(measured)
 	if a.Key != "" {
 		if len(payload) == 0 {
-			return object.Change{Deletes: []string{a.Key}, NoCreate: true}, nil
+			return object.Change{Deletes: []string{a.Key}, DeletedAt: at, NoCreate: true}, nil
 		}
 		return object.Change{Puts: []object.Entry{{Key: a.Key, Data: payload, Measured: at}}}, nil
 	}
@@ -87,7 +87,7 @@ func (a Address) Change(payload []byte, measured time.Time) (object.Change, erro
 	change := object.Change{NoCreate: true}
 	for key, value := range members {
 		if bytes.Equal(value, []byte("null")) {
-			change.Deletes = append(change.Deletes, key)
+			change.Deletes, change.DeletedAt = append(change.Deletes, key), at
 		} else {
 			change.Puts = append(change.Puts, object.Entry{Key: key, Data: value, Measured: at})
 		}

@@ -89,6 +89,9 @@ type Expect struct {
 type Change struct {
 	Puts    []Entry // Version is ignored
 	Deletes []string
+	// DeletedAt is to Deletes what Entry.Measured is to a put: in a class with devices, values that
+	// were measured later stay. 0 means unknown.
+	DeletedAt int64
 	// Triggers replaces the object's triggers if it is not nil.
 	Triggers *oprc.ObjectEvent
 	Expect   Expect

@@ -225,7 +225,7 @@ func class(m *message.Class) odgm.Class {
 func changeOf(w *message.Write) object.Change {
 	return object.Change{
 		Puts: entries(w.GetPuts()), Deletes: w.GetDeletes(), Triggers: w.GetTriggers(), Expect: expect(w), Merge: w.GetMerge(),
-		NoCreate: w.GetNoCreate(), Presence: presence(w.GetPresence()),
+		NoCreate: w.GetNoCreate(), Presence: presence(w.GetPresence()), DeletedAt: w.GetDeletedAt(),
 	}
 }
 

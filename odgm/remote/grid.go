@@ -45,7 +45,7 @@ func (c *Client) Write(ctx context.Context, t odgm.Target, change object.Change,
 	return c.write(ctx, t, &message.Write{
 		Puts: entriesOf(change.Puts), Deletes: change.Deletes, Triggers: change.Triggers, Expect: expectOf(&change.Expect), Life: change.Expect.Life, Merge: change.Merge,
 		NoCreate: change.NoCreate, Chain: opt.Chain.String(), Depth: opt.Depth, Presence: presenceOf(change.Presence), Via: opt.Via, Client: opt.Client,
-		Hops: opt.Hops,
+		Hops: opt.Hops, DeletedAt: change.DeletedAt,
 	})
 }
 

@@ -22,6 +22,10 @@ func (m *Machine) deviceChanges(tx engine.Tx, now int64, w *record.Write, meta *
 		if !c.has && remains(w, &c) {
 			continue
 		}
+		if !c.has && isLateDeletion(w, &c, now) {
+			m.tally.late++
+			continue
+		}
 		if c.has {
 			own, err := m.isOwn(w, &c)
 			if err != nil {
@@ -89,6 +93,13 @@ func timedValue(given *record.DeviceValue, now int64) *record.DeviceValue {
 func isLate(c *change, now int64) bool {
 	before := c.old.GetDevice().GetMeasured()
 	return c.put.GetDevice().GetMeasured() > 0 && before <= now && before > c.device.GetMeasured()
+}
+
+// isLateDeletion reports whether an entry was measured after the time of its deletion. The end of a
+// call is never late.
+func isLateDeletion(w *record.Write, c *change, now int64) bool {
+	is, at := c.old.GetDevice(), w.GetDeletedAt()
+	return at > 0 && at < is.GetMeasured() && is.GetMeasured() <= now && is.GetCall() == ""
 }
 
 // fulfil deletes the wishes for which the write sets the desired value, and those that it makes for
