@@ -4,8 +4,10 @@ import (
 	"encoding/binary"
 	"fmt"
 	"math"
+	"time"
 
 	"github.com/hpcclab/oaas-go/api/fault"
+	"github.com/hpcclab/oaas-go/odgm/device"
 )
 
 // The major types of CBOR (RFC 8949), and the additional information that is no small number.
@@ -31,7 +33,11 @@ const (
 // cborDepth limits how deep values are nested.
 const cborDepth = 64
 
-// cbor reads CBOR. Tags are ignored, so a time is its text or number. Keys of maps become texts.
+// cborEpoch is the tag of a time in seconds since 1970.
+const cborEpoch = cborTag<<5 | 1
+
+// cbor reads CBOR. Tags are ignored, so a time is its text or number; only that of the member @time
+// is always a text, as entries need it. Keys of maps become texts.
 type cbor struct{ rest []byte }
 
 func decodeCBOR(payload []byte) (any, error) {
@@ -115,7 +121,10 @@ func (c *cbor) value(depth int) (any, error) {
 			if err != nil {
 				name = fmt.Sprint(key)
 			}
-			all[name], err = c.value(depth + 1)
+			epoch := name == device.Time && len(c.rest) > 0 && c.rest[0] == cborEpoch
+			if all[name], err = c.value(depth + 1); err == nil && epoch {
+				all[name], err = timeText(all[name])
+			}
 			return err
 		})
 		return all, err
@@ -123,6 +132,16 @@ func (c *cbor) value(depth int) (any, error) {
 		return c.value(depth + 1)
 	}
 	return simple(info, n)
+}
+
+// timeText returns seconds since 1970 in RFC 3339. A float64 has them exact to a microsecond.
+func timeText(value any) (string, error) {
+	const year10000 = 253402300800
+	seconds, is := value.(float64)
+	if !is || !(seconds >= 0 && seconds < year10000) {
+		return "", fault.New(fault.DecodeError, "%s is %v, which is no time: want seconds since 1970", device.Time, value)
+	}
+	return time.UnixMicro(int64(math.Round(seconds * 1e6))).UTC().Format(time.RFC3339Nano), nil
 }
 
 // text reads bytes or a text, which can be in parts.

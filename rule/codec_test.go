@@ -29,6 +29,8 @@ func TestCBOR(t *testing.T) {
 		"f90000": "0", "f93c00": "1", "f93e00": "1.5", "f97bff": "65504", "f90001": "5.960464477539063e-8", "f90400": "0.00006103515625", "f9c400": "-4",
 		"fa47c35000": "100000", "fb3ff199999999999a": "1.1", "fbc010666666666666": "-4.1", "f4": "false", "f5": "true", "f6": "null", "f7": "null",
 		"c074323031332d30332d32315432303a30343a30305a": `"2013-03-21T20:04:00Z"`, "c11a514b67b0": "1363896240",
+		"a1654074696d65c11a514b67b0": `{"@time":"2013-03-21T20:04:00Z"}`, "a1654074696d65c1fb41d452d9ec200000": `{"@time":"2013-03-21T20:04:00.5Z"}`,
+		"a1654074696d65c1f97e00": "no time", "a16174c11a514b67b0": `{"t":1363896240}`,
 		"4401020304": `"AQIDBA=="`, "60": `""`, "6449455446": `"IETF"`, "62c3bc": `"ü"`, "80": "[]", "83010203": "[1,2,3]", "8301820203820405": "[1,[2,3],[4,5]]",
 		"a0": "{}", "a201020304": `{"1":2,"3":4}`, "a11a000f424002": `{"1000000":2}`, "a26161016162820203": `{"a":1,"b":[2,3]}`,
 		"5f42010243030405ff": `"AQIDBAU="`, "7f657374726561646d696e67ff": `"streaming"`, "9f018202039f0405ffff": "[1,[2,3],[4,5]]",
@@ -209,5 +211,36 @@ func TestNumbersWithoutJSON(t *testing.T) {
 		&Message{Key: "a", Payload: []byte("\xa3\x61a\x01\x61b\xf9\x7e\x00\x61c\x82\xf9\x7c\x00\xf9\xfc\x00")})
 	if want := `{"a":1,"b":"NaN","c":["Infinity","-Infinity"]}`; got[0] != want {
 		t.Errorf("the value is %s, want %s", got[0], want)
+	}
+}
+
+// What is remembered of nodes is bounded: the one that has been silent for longest is forgotten.
+func TestSparkplugForgetsNodes(t *testing.T) {
+	payload := func(name string) []byte {
+		m := protowire.AppendString(protowire.AppendTag(nil, 1, protowire.BytesType), name)
+		m = protowire.AppendVarint(protowire.AppendTag(m, 2, protowire.VarintType), 7)
+		return protowire.AppendBytes(protowire.AppendTag(nil, 2, protowire.BytesType), m)
+	}
+	s, name := newSparkplug(), strings.Repeat("n", 1<<20)
+	birth := payload(name)
+	knows := func(node int) bool {
+		value, err := s.decode(fmt.Sprint("spBv1.0/plant/NDATA/", node), payload(""))
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, known := value.(map[string]any)["metrics"].(map[string]any)[name]
+		return known
+	}
+	const nodes = 100
+	for node := range nodes {
+		if _, err := s.decode(fmt.Sprint("spBv1.0/plant/NBIRTH/", node), birth); err != nil {
+			t.Fatal(err)
+		}
+		if !knows(0) || !knows(node) {
+			t.Fatalf("after %d births, a node that sends is forgotten", node+1)
+		}
+	}
+	if knows(1) || !knows(nodes-10) {
+		t.Errorf("%d nodes with names of 1 MiB are known", len(s.nodes))
 	}
 }

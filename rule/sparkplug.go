@@ -2,6 +2,7 @@ package rule
 
 import (
 	"cmp"
+	"container/list"
 	"math"
 	"strconv"
 	"strings"
@@ -14,7 +15,16 @@ import (
 // at birth, and then send a number or only the name. So it remembers them.
 type sparkplug struct {
 	mu    sync.Mutex
-	nodes map[string]map[metricID]metric // by group and node
+	nodes map[string]*list.Element // of heard, by group and node
+	heard list.List                // of *node, the one with the last message first
+	size  int                      // of all nodes
+}
+
+// node is what is remembered of a node.
+type node struct {
+	name    string
+	metrics map[metricID]metric
+	size    int // approximately, in bytes
 }
 
 // metricID identifies a metric of a node: by its alias, or by its device and name.
@@ -32,35 +42,43 @@ type metric struct {
 	value any
 }
 
-// mostMetrics limits what is remembered of each node. A metric with an alias counts twice.
-const mostMetrics = 1 << 17
+const (
+	// mostRemembered limits the bytes that are remembered of all nodes. Those that have been silent
+	// for longest make room.
+	mostRemembered = 64 << 20
+	// nodeSize and metricSize are the approximate sizes without names. A metric with an alias counts
+	// twice.
+	nodeSize, metricSize = 1024, 192
+)
 
-func newSparkplug() *sparkplug { return &sparkplug{nodes: map[string]map[metricID]metric{}} }
+func newSparkplug() *sparkplug { return &sparkplug{nodes: map[string]*list.Element{}} }
 
 // decode returns the time, the number and the metrics of a payload by their names.
 func (s *sparkplug) decode(key string, payload []byte) (any, error) {
 	metrics := map[string]any{}
 	value := map[string]any{"metrics": metrics}
-	node, device, birth := nodeOf(key)
+	name, device, birth := nodeOf(key)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if birth {
-		delete(s.nodes, node)
+	from := s.take(name)
+	if from == nil || birth {
+		from = &node{name: name, metrics: map[metricID]metric{}, size: nodeSize + len(name)}
 	}
+	defer s.keep(from)
 	err := eachField(payload, func(field protowire.Number, n uint64, data []byte) error {
 		switch field {
 		case 1:
 			value["timestamp"] = unsigned(n)
 		case 2:
-			m, err := readMetric(data, device, s.nodes[node])
+			m, err := readMetric(data, device, from.metrics)
 			if err != nil {
 				return err
 			}
 			if m.name != "" && m.short {
-				s.remember(node, metricID{alias: m.alias}, m)
+				from.remember(metricID{alias: m.alias}, m)
 			}
 			if m.name != "" && m.kind != 0 {
-				s.remember(node, metricID{device: device, name: m.name}, m)
+				from.remember(metricID{device: device, name: m.name}, m)
 			}
 			metrics[cmp.Or(m.name, "alias:"+strconv.FormatUint(m.alias, 10))] = m.value
 		case 3:
@@ -71,14 +89,39 @@ func (s *sparkplug) decode(key string, payload []byte) (any, error) {
 	return value, err
 }
 
-func (s *sparkplug) remember(node string, id metricID, m metric) {
-	known := s.nodes[node]
-	if known == nil {
-		known = map[metricID]metric{}
-		s.nodes[node] = known
+// take removes a node and returns it; nil if it is not known.
+func (s *sparkplug) take(name string) *node {
+	at := s.nodes[name]
+	if at == nil {
+		return nil
 	}
-	if len(known) < mostMetrics {
-		known[id] = metric{name: m.name, kind: m.kind}
+	n, _ := s.heard.Remove(at).(*node)
+	delete(s.nodes, name)
+	s.size -= n.size
+	return n
+}
+
+// keep adds a node that has just sent a message, if anything is known of it.
+func (s *sparkplug) keep(n *node) {
+	if len(n.metrics) == 0 {
+		return
+	}
+	s.nodes[n.name] = s.heard.PushFront(n)
+	for s.size += n.size; s.size > mostRemembered; {
+		silent, _ := s.heard.Back().Value.(*node)
+		s.take(silent.name)
+	}
+}
+
+// remember adds a metric, unless the node alone would take more than half of the room.
+func (n *node) remember(id metricID, m metric) {
+	more := metricSize + len(id.device) + len(m.name)
+	if before, known := n.metrics[id]; known {
+		more = len(m.name) - len(before.name)
+	}
+	if n.size+more <= mostRemembered/2 {
+		n.metrics[id] = metric{name: m.name, kind: m.kind}
+		n.size += more
 	}
 }
 
