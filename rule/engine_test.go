@@ -684,3 +684,24 @@ func TestQueriesOfOthers(t *testing.T) {
 		t.Errorf("there are %d answers, and the rule is %+v", n, r.status("a"))
 	}
 }
+
+// A dead letter waits for its sink, whatever the number of retries of the rule is.
+func TestDeadLetterSinkIsDown(t *testing.T) {
+	for _, status := range []int{http.StatusServiceUnavailable, http.StatusInternalServerError} {
+		var attempts atomic.Int32
+		dead := newSink(t, func(w http.ResponseWriter, _ *http.Request) bool {
+			down := attempts.Add(1) <= 5
+			if down {
+				w.WriteHeader(status)
+			}
+			return down
+		})
+		bad := newSink(t, func(w http.ResponseWriter, _ *http.Request) bool { w.WriteHeader(status); return true })
+		r := newRig(t, Config{}, "rules:"+ruleTo("a", "f/*", bad.URL, ", delivery: {retry: 1, backoffDelay: 1ms, deadLetterSink: "+dead.URL+"}"))
+		r.put("f/1", "1")
+		r.until("a", "the dead letter is delivered or dropped", func(s Status) bool { return len(dead.got()) > 0 || len(s.Dropped) > 0 })
+		if len(dead.got()) != 1 {
+			t.Errorf("with the status %d, the dead letter is given up after %d attempts", status, attempts.Load())
+		}
+	}
+}

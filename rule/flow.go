@@ -334,7 +334,7 @@ func (f *flow) dispatch(ctx context.Context, r *Rule, sink *eventing.Sink, ev *r
 	f.stats.attemptFailed(err)
 	failure, _ := errors.AsType[*eventing.SendError](err)
 	f.remember(ev, failure)
-	return r.judge(err)
+	return r.judge(err, ev.GetReason() != "")
 }
 
 func (f *flow) send(ctx context.Context, r *Rule, sink *eventing.Sink, ev *record.Event) error {

@@ -20,8 +20,9 @@ var (
 )
 
 // judge returns the error of an attempt such that package outbox does what the rule's delivery
-// says: give the event up, count the attempt, or wait however long it takes.
-func (r *Rule) judge(err error) error {
+// says: give the event up, count the attempt, or wait however long it takes. A dead letter has no
+// other place to go, so it waits unless its sink refuses it for good.
+func (r *Rule) judge(err error, dead bool) error {
 	isAway := false
 	if sent, ok := errors.AsType[*eventing.SendError](err); ok {
 		if sent.Final() || sent.Status == http.StatusLoopDetected { // which ends no loop if it is repeated
@@ -35,7 +36,7 @@ func (r *Rule) judge(err error) error {
 		}
 		isAway = slices.Contains(awayCode, f.Code)
 	}
-	if isAway && r.Delivery.Retry == nil {
+	if dead || isAway && r.Delivery.Retry == nil {
 		return fault.Wrap(fault.Unavailable, err, "wait")
 	}
 	return fault.Wrap(fault.Internal, err, "attempt")
