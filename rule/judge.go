@@ -31,7 +31,8 @@ func (r *Rule) judge(err error, dead bool) error {
 		isAway = slices.Contains(awayStatus, sent.Status)
 	} else {
 		f := fault.From(err)
-		if !eventing.Retryable(f.HTTPStatus()) || f.Code == fault.LoopDetected {
+		missing := f.Code == fault.NoFunction || f.Code == fault.NoObject
+		if !eventing.Retryable(f.HTTPStatus()) || f.Code == fault.LoopDetected || missing && r.Delivery.Retry == nil {
 			return outbox.Final(err)
 		}
 		isAway = slices.Contains(awayCode, f.Code)

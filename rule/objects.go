@@ -1,8 +1,10 @@
 package rule
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -20,6 +22,8 @@ import (
 // objects writes entries and calls methods over Zenoh, with queries, which unlike publications have
 // an answer.
 type objects struct{ session *zenoh.Session }
+
+var errNoAnswer = errors.New("is its class deployed, and is the grid connected to this router?")
 
 // changeOf returns the entries that a payload at an address stands for.
 func changeOf(address string, payload []byte) (object.Change, error) {
@@ -76,6 +80,9 @@ func (o objects) call(ctx context.Context, a *Action, id string) error {
 	reply, err := o.send(ctx, a, k.Invoke(m.object, m.name), request, map[string]string{
 		keys.IdempotencyKey: id, keys.ContentType: a.Event.DataContentType, keys.Stored: "true",
 	})
+	if errors.Is(err, errNoAnswer) {
+		return cmp.Or(o.lacks(ctx, a, m), err)
+	}
 	if err != nil {
 		return err
 	}
@@ -91,6 +98,25 @@ func (o objects) call(ctx context.Context, a *Action, id string) error {
 		code = fault.Code(known[keys.Code])
 	}
 	return fault.New(code, "call %s: %s", a.Address, strings.TrimSpace(string(answer.GetPayload())))
+}
+
+// lacks returns an error if a grid has the class of a method, but not the method. Nobody answers
+// such a call, just as if the grid were away.
+func (o objects) lacks(ctx context.Context, a *Action, m method) error {
+	reply, err := o.ask(ctx, a, keys.Of(m.class, 0).Capabilities(keys.Any).String(), nil, nil)
+	if err != nil {
+		return nil //nolint:nilerr // the grid is away
+	}
+	list, kind := keys.Methods, "method %q of objects"
+	if m.object == "" {
+		list, kind = keys.Functions, "stateless method %q"
+	}
+	known, _ := keys.DecodeAttachment(reply.Attachment()) // grids of earlier releases attach nothing
+	text, told := known[list]
+	if names := strings.Fields(text); told && !slices.Contains(names, m.name) {
+		return fault.New(fault.NoFunction, "call %s: class %s has no "+kind+"; it has: %s", a.Address, m.class, m.name, cmp.Or(strings.Join(names, ", "), "none"))
+	}
+	return nil
 }
 
 // send sends a message of OaaS-RS as a query, and returns the first reply.
@@ -132,7 +158,7 @@ func (o objects) ask(ctx context.Context, a *Action, key string, payload []byte,
 	}
 	reply, some := <-replies
 	if !some {
-		return zenoh.Sample{}, fault.New(fault.Unavailable, "no grid answers for %s: is its class deployed, and is the grid connected to this router?", key)
+		return zenoh.Sample{}, fault.Wrap(fault.Unavailable, errNoAnswer, "no grid answers for %s", key)
 	}
 	if err := reply.Err(); err != nil {
 		return zenoh.Sample{}, replyError(key, err)

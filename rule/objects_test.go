@@ -428,3 +428,29 @@ func TestWishesAreTakenOnce(t *testing.T) {
 	published()
 	wish("2")
 }
+
+// A call that the grid cannot take is given up at once, with the cause.
+func TestRefusedCalls(t *testing.T) {
+	r := newRig(t, Config{}, `
+rules:
+- {name: method, from: {key: a}, to: {call: factory.valve/v1/opne}, delivery: {backoffDelay: 1h}}
+- {name: device, from: {key: a}, to: {call: factory.valve/v2/open}, delivery: {backoffDelay: 1h}}
+- {name: stateless, from: {key: a}, to: {call: factory.valve/open}, delivery: {backoffDelay: 1h}}
+- {name: patient, from: {key: a}, to: {call: factory.valve/v1/opne}, delivery: {backoffDelay: 1h, retry: 1}}
+- {name: class, from: {key: a}, to: {call: factory.vlave/v1/open}, delivery: {backoffDelay: 1h}}`)
+	r.valves()
+	r.put("a", "1")
+	for name, want := range map[string]string{
+		"method": `class factory.valve has no method "opne" of objects; it has: close, open`, "device": "No object exists in factory.valve",
+		"stateless": `class factory.valve has no stateless method "open"`,
+	} {
+		r.until(name, "there was an attempt", func(s Status) bool { return s.LastError != "" })
+		if got := r.status(name).LastError; !strings.Contains(got, want) {
+			t.Fatalf("%s: %s, want %s", name, got, want)
+		}
+		r.until(name, "the call is given up", func(s Status) bool { return s.Dropped["refused"] == 1 && s.Queued == 0 })
+	}
+	for _, name := range []string{"patient", "class"} {
+		r.until(name, "the call waits", func(s Status) bool { return s.LastError != "" && s.Queued == 1 && len(s.Dropped) == 0 })
+	}
+}

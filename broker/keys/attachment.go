@@ -36,6 +36,10 @@ const (
 	// their request has an attachment; a client without any other values can attach this name with
 	// an empty value.
 	Code = "oaas-code"
+	// Methods and Functions, in the capabilities of a shard, list the methods of the objects of its
+	// class and the stateless ones, separated by spaces.
+	Methods   = "oaas-methods"
+	Functions = "oaas-functions"
 )
 
 // Again, with any value, marks the publication of a wish or an open call that is repeated for a

@@ -6,9 +6,11 @@ import (
 	"maps"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/hpcclab/oaas-go/api/fault"
 	"github.com/hpcclab/oaas-go/broker/keys"
+	"github.com/hpcclab/oaas-go/odgm"
 	"github.com/hpcclab/oaas-go/odgm/message"
 )
 
@@ -46,7 +48,7 @@ func (r *request) capabilities(ctx context.Context) error {
 		shard, err = strconv.ParseUint(r.key.Name, 10, 64)
 	}
 	if err != nil || r.key.Class != keys.Any && keys.IsWild(r.key.Class) {
-		return r.told(ctx, unable{"bad_request"}, r.key)
+		return r.told(ctx, unable{"bad_request"}, r.key, nil)
 	}
 	found := false
 	for _, c := range r.e.served() {
@@ -67,23 +69,34 @@ func (r *request) capabilities(ctx context.Context) error {
 			if err := r.told(ctx, capable{
 				Class: c.name, Partition: uint32(n), Shard: id, EventPipeline: true, Storage: spec.Engine, Version: r.e.cfg.Version,
 				Features: features{Granular: true, Bridge: true, Wasm: r.e.cfg.Modules},
-			}, keys.Of(c.name, uint32(n)).Capabilities(strconv.FormatUint(id, 10))); err != nil {
+			}, keys.Of(c.name, uint32(n)).Capabilities(strconv.FormatUint(id, 10)), methodsOf(spec)); err != nil {
 				return err
 			}
 		}
 	}
 	if !found && !r.query.KeyExpr().IsWild() {
-		return r.told(ctx, unable{"not_found"}, r.key)
+		return r.told(ctx, unable{"not_found"}, r.key, nil)
 	}
 	return nil
 }
 
-func (r *request) told(ctx context.Context, answer any, key keys.Key) error {
+// methodsOf lists the methods of a class. A call of another one gets no reply, and by these a client
+// can tell that from a grid that is away.
+func methodsOf(spec *odgm.Class) map[string]string {
+	names := map[bool][]string{}
+	for _, name := range slices.Sorted(maps.Keys(spec.Methods)) {
+		stateless := spec.Methods[name].Stateless
+		names[stateless] = append(names[stateless], name)
+	}
+	return map[string]string{keys.Methods: strings.Join(names[false], " "), keys.Functions: strings.Join(names[true], " ")}
+}
+
+func (r *request) told(ctx context.Context, answer any, key keys.Key, known map[string]string) error {
 	text, err := json.Marshal(answer)
 	if err != nil {
 		return fault.Wrap(fault.Internal, err, "encode capabilities")
 	}
-	return r.send(ctx, key, text, nil)
+	return r.send(ctx, key, text, known)
 }
 
 // served returns the classes in the order of their names.
