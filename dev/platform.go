@@ -260,7 +260,7 @@ func (p *platform) close(ctx context.Context) error {
 	p.stop()
 	p.devices.close(ctx)
 	p.work.Wait()
-	err := errors.Join(p.rules.close(ctx), p.mesh.leave(ctx), p.grid.close(ctx), p.runner.Close(ctx), p.modules.Close(ctx), p.mesh.close(ctx))
+	err := errors.Join(p.leaveZenoh(ctx), p.grid.close(ctx), p.runner.Close(ctx), p.modules.Close(ctx), p.mesh.close(ctx))
 	p.audit.Close(ctx)
 	if p.store != nil {
 		err = errors.Join(err, p.store.Close())

@@ -2,6 +2,7 @@ package dev
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"net/http"
@@ -22,6 +23,8 @@ const rulesFolder = "rules"
 type rules struct {
 	session *zenoh.Session
 	engine  *rule.Engine
+	// reached is a key on which the session has a queryable that never replies.
+	reached zenoh.KeyExpr
 }
 
 // openRules runs the rules. Errors of their first version end the platform; later ones are logged.
@@ -37,13 +40,16 @@ func openRules(ctx context.Context, p *platform, registry *prometheus.Registry) 
 	if err != nil {
 		return nil, err
 	}
-	r := &rules{}
+	r := &rules{reached: zenoh.MustKeyExpr("oaas/reached/" + rand.Text())}
 	if r.session, err = p.mesh.open(ctx, p.log); err != nil {
 		return nil, fmt.Errorf("connect the rules to the Zenoh router: %w", err)
 	}
 	r.engine, err = rule.Open(rule.Config{
 		Session: r.session, Folder: filepath.Join(p.dataDir, rulesFolder), Overrides: p.vars.sinkOverrides, Logger: p.log, Registerer: registry,
 	})
+	if err == nil {
+		_, err = r.session.DeclareQueryable(ctx, r.reached, zenoh.Closure[*zenoh.Query]{Call: func(*zenoh.Query) {}}, nil)
+	}
 	if err == nil {
 		err = r.engine.Use(ctx, source)
 	}
@@ -54,10 +60,27 @@ func openRules(ctx context.Context, p *platform, registry *prometheus.Registry) 
 	return r, nil
 }
 
-func (r *rules) close(ctx context.Context) error {
+// leaveZenoh closes the endpoint of the grid and the rules. These stop delivering first, since
+// attempts without the endpoint would fail, but take messages until they have its last changes.
+func (p *platform) leaveZenoh(ctx context.Context) error {
+	r := p.rules
 	if r == nil {
-		return nil
+		return p.mesh.leave(ctx)
 	}
+	r.engine.Pause(ctx)
+	left := p.mesh.leave(ctx)
+	// The query goes the way of the changes, so it ends after they have reached the session.
+	replies, err := p.mesh.session.Get(ctx, r.reached, "", nil, nil)
+	if err != nil {
+		p.log.Warn("rules may miss the last changes before the stop", "error", err)
+	} else {
+		for range replies { // waits for the end
+		}
+	}
+	return errors.Join(left, r.close(ctx))
+}
+
+func (r *rules) close(ctx context.Context) error {
 	var err error
 	if r.engine != nil {
 		err = r.engine.Close(ctx)

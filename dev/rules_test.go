@@ -7,7 +7,9 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"path/filepath"
+	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 
 	"github.com/eclipse/paho.golang/paho"
@@ -75,5 +77,35 @@ rules:
 	}
 	if got := r.entry("iot.meter", "m1", "t"); got != "21" {
 		t.Errorf("the entry is %s", got)
+	}
+}
+
+// Rules get the changes that are published while the platform stops.
+func TestRulesGetTheLastChanges(t *testing.T) {
+	var got sync.Map
+	var count atomic.Int32
+	sink := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		if _, again := got.LoadOrStore(r.Header.Get("Ce-Subject"), true); !again {
+			count.Add(1)
+		}
+	}))
+	defer sink.Close()
+	cfg, project := withRules(t, fmt.Sprintf(`rules: [{name: a, from: {key: "iot.meter/m1/{entry}"}, to: {sink: %q}}]`, sink.URL))
+	r := openWith(t, cfg)
+	r.deploy(project)
+	const entries = 3000 // which take longer to publish than the platform to stop
+	members := make([]string, entries)
+	for i := range members {
+		members[i] = fmt.Sprintf(`"e%d": 1`, i)
+	}
+	r.publisher()("iot.meter/m1", "{"+strings.Join(members, ",")+"}")
+	r.stop()
+	r = openWith(t, cfg)
+	r.eventually("the queue is empty", func() bool {
+		_, body := r.request("GET", rule.Path, "", nil)
+		return decode[rule.Report](t, body).Rules[0].Queued == 0
+	})
+	if n := count.Load(); n != entries {
+		t.Errorf("the sink has got %d of %d changes", n, entries)
 	}
 }

@@ -152,13 +152,29 @@ func (e *Engine) all() []*flow {
 	return slices.Collect(maps.Values(e.flows))
 }
 
-// Close stops all rules. It waits for running attempts until ctx is done, and then interrupts them.
+// Pause stops delivering, for a process that stops targets of its rules before it calls Close.
+// Rules go on taking messages. It waits for running attempts as Close does.
+func (e *Engine) Pause(ctx context.Context) {
+	e.applying.Lock()
+	defer e.applying.Unlock()
+	var pausing sync.WaitGroup
+	for _, f := range e.all() {
+		pausing.Go(func() { f.closeBox(ctx, false) })
+	}
+	pausing.Wait()
+}
+
+// Close stops all rules, after they have taken what the session has received. It waits for running
+// attempts until ctx is done, and then interrupts them.
 func (e *Engine) Close(ctx context.Context) error {
 	e.applying.Lock()
 	defer e.applying.Unlock()
 	var stopping sync.WaitGroup
 	for _, f := range e.all() {
-		stopping.Go(func() { f.stop(ctx, false) })
+		stopping.Go(func() {
+			f.drain(ctx)
+			f.stop(ctx, false)
+		})
 	}
 	stopping.Wait()
 	if e.cfg.Registerer != nil {

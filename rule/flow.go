@@ -40,6 +40,8 @@ type flow struct {
 	sub    atomic.Pointer[zenoh.Subscriber]
 	offers atomic.Pointer[zenoh.Queryable]
 
+	drained chan struct{} // gets a value when the mark of drain has come
+
 	changing sync.Mutex // held by set and stop
 
 	mu     sync.Mutex // guards the following fields
@@ -49,7 +51,7 @@ type flow struct {
 }
 
 func newFlow(e *Engine, name string) (*flow, error) {
-	f := &flow{e: e, log: e.cfg.Logger.With("rule", name), errors: map[uint64]*eventing.SendError{}}
+	f := &flow{e: e, log: e.cfg.Logger.With("rule", name), errors: map[uint64]*eventing.SendError{}, drained: make(chan struct{}, 1)}
 	var err error
 	if f.queue, err = e.store.openQueue(name, e.cfg.MaxQueue, f); err != nil {
 		return nil, fmt.Errorf("read the queue of rule %s: %w", name, err)
@@ -163,6 +165,33 @@ func (f *flow) notify(group string) {
 	}
 }
 
+const (
+	// lastMark, in the attachment of a publication within the session, names the flow that drains.
+	lastMark = "oaas-last"
+	// drainTime limits the wait for it, since a subscriber that is far behind drops it.
+	drainTime = 5 * time.Second
+)
+
+// drain waits until the subscriber has passed on the publications that it has, which Undeclare would
+// discard. It sends a mark behind them.
+func (f *flow) drain(ctx context.Context) {
+	sub := f.sub.Load()
+	if sub == nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, drainTime)
+	defer cancel()
+	mark := &zenoh.PutOptions{Attachment: keys.EncodeAttachment(map[string]string{lastMark: f.taker()}), AllowedDestination: zenoh.LocalitySessionLocal}
+	if f.e.cfg.Session.Put(ctx, sub.KeyExpr(), nil, mark) != nil {
+		return // the session is closed
+	}
+	select {
+	case <-f.drained:
+	case <-ctx.Done():
+		f.log.Warn("the last publications before the stop may be lost", "error", ctx.Err())
+	}
+}
+
 // stop ends the flow. Its queue stays.
 func (f *flow) stop(ctx context.Context, cut bool) {
 	f.changing.Lock()
@@ -177,6 +206,15 @@ func (f *flow) stop(ctx context.Context, cut bool) {
 // take is the handler of the subscriber.
 func (f *flow) take(s zenoh.Sample) {
 	m, beside := messageOf(s)
+	if of := beside[lastMark]; of != "" {
+		if of == f.taker() {
+			select {
+			case f.drained <- struct{}{}:
+			default:
+			}
+		}
+		return
+	}
 	if m == nil || f.has(beside) {
 		return
 	}
