@@ -18,6 +18,8 @@ import (
 	"github.com/hpcclab/oaas-go/broker/eventing"
 	"github.com/hpcclab/oaas-go/broker/zenoh"
 	"github.com/hpcclab/oaas-go/internal/plain"
+	"github.com/hpcclab/oaas-go/odgm/device"
+	"github.com/hpcclab/oaas-go/odgm/object"
 	"github.com/hpcclab/oaas-go/rule"
 )
 
@@ -171,7 +173,10 @@ func (a *app) ruleTest() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "test FILE [RULE]", Short: "Show what rules do with a message, without sending anything",
 		Long: `Show what rules do with a message, without sending anything: a publication (--key, --value), an event (--event), or all that is
-published from now on (--live). Without any of them, it only checks the file, which can be a folder of them.`,
+published from now on (--live). Without any of them, it only checks the file, which can be a folder of them.
+
+The exit code is 1 if a rule fails on the message of --key or --event. --live may miss messages of MQTT clients whose topic belongs
+to no class and that no running rule takes.`,
 		Example: `  oaas rule test rules.yaml
   oaas rule test rules.yaml --key factory/1/m7/temperature --value 95
   oaas rule test rules.yaml orders --event '{"type":"order","data":{"count":3}}'
@@ -238,22 +243,66 @@ func (a *app) tryAll(rules []*rule.Rule, m *rule.Message) error {
 		Rules   int     `json:"rules"`
 		Results []tried `json:"results"`
 	}{len(rules), []tried{}}
-	for _, r := range rules {
-		if m != nil && r.Takes(m) {
-			view.Results = append(view.Results, try(r, m))
+	var failing []string
+	changes := false
+	for i, message := range withChanges(m) {
+		for _, r := range rules {
+			if !r.Takes(message) {
+				continue
+			}
+			t := try(r, message)
+			view.Results, changes = append(view.Results, t), i > 0
+			if t.Error != "" && !slices.Contains(failing, r.Name) {
+				failing = append(failing, r.Name)
+			}
 		}
 	}
-	return a.print(view, func() {
+	err := a.print(view, func() {
 		switch {
 		case m == nil:
 			fmt.Fprintf(a.Out, "%s, no errors\n", plural(len(rules), "rule"))
 		case len(view.Results) == 0:
 			fmt.Fprintln(a.Err, "no rule takes this message")
+		case changes:
+			fmt.Fprintln(a.Err, "with the changes of entries that follow if the class has devices or zenoh_event_publish:")
 		}
 		for _, t := range view.Results {
 			a.showTried(t)
 		}
 	})
+	if err == nil && len(failing) == 1 {
+		err = fmt.Errorf("rule %s fails on this message", failing[0])
+	} else if err == nil && len(failing) > 1 {
+		err = fmt.Errorf("rules %s fail on this message", strings.Join(failing, ", "))
+	}
+	return err
+}
+
+// withChanges returns a message, and the changes that a grid publishes on other keys when it has
+// written the message to an object.
+func withChanges(m *rule.Message) []*rule.Message {
+	if m == nil {
+		return nil
+	}
+	at, err := device.Parse(m.Key)
+	if err != nil || !strings.Contains(at.Class, ".") { // names of classes have a dot
+		return []*rule.Message{m}
+	}
+	change, _ := at.Change(m.Payload, m.Time) // a payload that is refused changes nothing
+	for _, key := range change.Deletes {
+		change.Puts = append(change.Puts, object.Entry{Key: key})
+	}
+	var changes []*rule.Message
+	for _, e := range change.Puts {
+		if at.Key, err = object.NormalizeKey(e.Key); err != nil {
+			return []*rule.Message{m}
+		}
+		if at.String() != m.Key {
+			changes = append(changes, &rule.Message{Key: at.String(), Payload: e.Data, ID: m.ID, Time: m.Time})
+		}
+	}
+	slices.SortFunc(changes, func(a, b *rule.Message) int { return strings.Compare(a.Key, b.Key) })
+	return slices.Insert(changes, 0, m)
 }
 
 // tryLive shows what the rules do with what is published.
@@ -275,6 +324,7 @@ func (a *app) tryLive(cmd *cobra.Command, rules []*rule.Rule, via *transportFlag
 		return err
 	}
 	defer c.Close()
+	fmt.Fprintln(a.Err, "MQTT messages whose topic belongs to no class may be missing unless a running rule takes them; try those with --key")
 	var printing sync.Mutex
 	var watching sync.WaitGroup
 	failed := make([]error, len(rules))

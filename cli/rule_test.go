@@ -72,8 +72,33 @@ func TestRuleLive(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+	if !strings.Contains(errOut.String(), "MQTT") {
+		t.Errorf("it does not say which messages it misses: %q", errOut.String())
+	}
 	stop()
 	if code := <-ended; code != exitInterrupted && code != exitOK {
 		t.Errorf("exit code %d: %s", code, errOut.String())
+	}
+}
+
+// A message to the address of an object, or with capital letters, also leads to changes of entries.
+func TestRuleTestWithEntries(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "rules.yaml")
+	if err := os.WriteFile(file, []byte("rules: [{name: a, from: {key: 'gh.sensor/{id}/temperature'}, to: {publish: 'b/{id}'}}]"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	const changed = "gh.sensor/s1/temperature  a  publishes  b/s1\n  value: 21\n"
+	for _, c := range []struct{ key, value, want string }{
+		{"gh.sensor/s1", `{"Temperature": 21, "rain": 0}`, changed},
+		{"gh.sensor/s1", `{"temperature": null}`, "gh.sensor/s1/temperature  a  deletes  b/s1\n"},
+		{"gh.sensor/s1/Temperature", "21", changed},
+		{"gh.sensor/s1/temperature", "21", changed},
+		{"gh.sensor/s1", "21", ""},
+	} {
+		var out, errOut bytes.Buffer
+		code := Run(t.Context(), "oaas", []string{"rule", "test", file, "--key", c.key, "--value", c.value}, Streams{In: strings.NewReader(""), Out: &out, Err: &errOut}, lookup(nil))
+		if code != exitOK || out.String() != c.want {
+			t.Errorf("%s %s: exit code %d, %q, %q", c.key, c.value, code, out.String(), errOut.String())
+		}
 	}
 }
