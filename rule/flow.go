@@ -172,8 +172,8 @@ const (
 	drainTime = 5 * time.Second
 )
 
-// drain waits until the subscriber has passed on the publications that it has, which Undeclare would
-// discard. It sends a mark behind them.
+// drain waits until the subscriber has passed on the publications that it has, which Undeclare
+// would discard. It sends a mark behind them.
 func (f *flow) drain(ctx context.Context) {
 	sub := f.sub.Load()
 	if sub == nil {
@@ -221,7 +221,8 @@ func (f *flow) take(s zenoh.Sample) {
 	f.accept(m, nil)
 }
 
-// MessageOf returns what was published as a message, or nil if the grid only repeats it for a device.
+// MessageOf returns what was published as a message, or nil if the grid only repeats it for a
+// device.
 func MessageOf(s zenoh.Sample) *Message {
 	m, _ := messageOf(s)
 	return m

@@ -80,8 +80,8 @@ func (r *request) capabilities(ctx context.Context) error {
 	return nil
 }
 
-// methodsOf lists the methods of a class. A call of another one gets no reply, and by these a client
-// can tell that from a grid that is away.
+// methodsOf lists the methods of a class. A call of another one gets no reply, and by these a
+// client can tell that from a grid that is away.
 func methodsOf(spec *odgm.Class) map[string]string {
 	names := map[bool][]string{}
 	for _, name := range slices.Sorted(maps.Keys(spec.Methods)) {
