@@ -5416,7 +5416,7 @@ const file_odgm_record_record_proto_rawDesc = "" +
 	"\vfingerprint\x18\x01 \x01(\x04R\vfingerprint\x123\n" +
 	"\aoutcome\x18\x02 \x01(\v2\x19.oaas.odgm.record.OutcomeR\aoutcome\x12\x18\n" +
 	"\aexpires\x18\x03 \x01(\x03R\aexpires\x12\x18\n" +
-	"\aearlier\x18\x04 \x01(\rR\aearlier\"\x82\a\n" +
+	"\aearlier\x18\x04 \x01(\rR\aearlier\"\x96\a\n" +
 	"\n" +
 	"Invocation\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
