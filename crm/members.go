@@ -314,3 +314,26 @@ func (p *reconciliation) setReplicatedCondition(s *classruntime.Status) {
 		meta.RemoveStatusCondition(&s.Conditions, classruntime.Replicated)
 	}
 }
+
+// copyStatus returns the state of each copy that the class has or wants.
+func (p *reconciliation) copyStatus() []classruntime.CopyStatus {
+	if p.unit.ODGM == nil {
+		return nil
+	}
+	pods, members := p.gridPods(), p.observed.Members
+	all := make([]classruntime.CopyStatus, max(p.unit.ODGM.Copies, members))
+	for i := range int32(len(all)) {
+		c := classruntime.CopyStatus{Name: p.unit.ODGM.PodName(i), State: classruntime.CopyReady}
+		switch pod := pods[i]; {
+		case pod == nil:
+			c.State = classruntime.CopyMissing
+		case !podReady(*pod):
+			c.State = classruntime.CopyNotReady
+		case i >= members, p.group != nil && p.group.roles[c.Name] != "voter":
+			c.State = classruntime.CopyJoining
+		}
+		c.Leads = p.group != nil && p.group.leader.Name == c.Name || members == 1 && c.State == classruntime.CopyReady
+		all[i] = c
+	}
+	return all
+}

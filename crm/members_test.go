@@ -18,6 +18,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/hpcclab/oaas-go/api/classruntime"
+	"github.com/hpcclab/oaas-go/crm/render"
 )
 
 // leads sets what the members of the data grid of shop report: the first one leads, and the roles
@@ -186,6 +187,10 @@ func TestCopies(t *testing.T) {
 	r.waitCondition("shop", classruntime.Replicated, no, classruntime.ReasonNotReady, "2 of 3 copies are ready")
 	r.startPod(2, "c")
 	r.waitCondition("shop", classruntime.Replicated, yes, classruntime.ReasonReady)
+	r.must(r.get(cr, "shop"))
+	if got := fmt.Sprint(cr.Status.Copies); got != "[{shop-odgm-0 Ready true} {shop-odgm-1 Ready false} {shop-odgm-2 Ready false}]" {
+		t.Errorf("the copies are %s", got)
+	}
 
 	r.copies(1)
 	r.waitPods(3, "0", "-1", "-2")
@@ -328,4 +333,36 @@ func TestCopiesWithoutAKubelet(t *testing.T) {
 	r.grid.follows("0", "-1", "-2")
 	r.grid.leads("voter", "", "")
 	r.waitPods(1, "0")
+}
+
+// TestCopyStatus checks which copies the status names, and which of them leads.
+func TestCopyStatus(t *testing.T) {
+	second := &group{
+		leader: &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Name: "g-1"}}, roles: map[string]string{"g-0": "voter", "g-1": "voter", "g-2": "learner"},
+	}
+	const up, down = corev1.ConditionTrue, corev1.ConditionFalse
+	for _, c := range []struct {
+		wanted, members int32
+		ready           []corev1.ConditionStatus
+		group           *group
+		want            string
+	}{
+		{1, 1, []corev1.ConditionStatus{up}, nil, "[{g-0 Ready true}]"},
+		{1, 1, nil, nil, "[{g-0 Missing false}]"},
+		{3, 1, []corev1.ConditionStatus{up, up}, nil, "[{g-0 Ready true} {g-1 Joining false} {g-2 Missing false}]"},
+		{3, 3, []corev1.ConditionStatus{down, up, up}, second, "[{g-0 NotReady false} {g-1 Ready true} {g-2 Joining false}]"},
+		{1, 3, []corev1.ConditionStatus{up}, nil, "[{g-0 Ready false} {g-1 Missing false} {g-2 Missing false}]"},
+	} {
+		unit := &render.Unit{ODGM: &render.ODGM{Name: "g", Copies: c.wanted}}
+		p := &reconciliation{unit: unit, observed: render.Observed{Members: c.members}, group: c.group}
+		for i, ready := range c.ready {
+			p.pods = append(p.pods, corev1.Pod{
+				ObjectMeta: metav1.ObjectMeta{Name: fmt.Sprintf("g-%d", i), Labels: unit.GridSelector()},
+				Status:     corev1.PodStatus{Conditions: []corev1.PodCondition{{Type: corev1.PodReady, Status: ready}}},
+			})
+		}
+		if got := fmt.Sprint(p.copyStatus()); got != c.want {
+			t.Errorf("%d of %d copies: got %s, want %s", c.members, c.wanted, got, c.want)
+		}
+	}
 }

@@ -90,6 +90,9 @@ func (r *reconciler) Reconcile(ctx context.Context, request ctrl.Request) (ctrl.
 	if len(p.applied) > 0 {
 		p.recordEvent(corev1.EventTypeNormal, "Applied", "applied "+strings.Join(p.applied, ", "))
 	}
+	if err == nil && p.requeueAfter == 0 && p.observed.Members > 1 {
+		p.requeueAfter = longRequeue // no notification reports that another copy leads
+	}
 	return ctrl.Result{RequeueAfter: p.requeueAfter}, ignoreConflict(err)
 }
 

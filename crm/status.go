@@ -175,6 +175,7 @@ func (p *reconciliation) updateStatus(ctx context.Context, o outcome) error {
 	if p.unit != nil {
 		p.setTelemetryCondition(after)
 		p.setReplicatedCondition(after)
+		after.Copies = p.copyStatus()
 		after.Functions = p.functionStatus(o.functions, before.Functions)
 		after.ResourceRefs = p.childRefs()
 		if o.grid != nil && o.grid.upToDate {

@@ -94,6 +94,17 @@ type RuntimeStatus struct {
 	Message     *string          `json:"message"`
 	LastUpdated string           `json:"last_updated"`
 	Functions   []FunctionStatus `json:"functions,omitempty"`
+	// Copies are the copies of the objects, if the environment has them for each class.
+	Copies []CopyStatus `json:"copies,omitempty"`
+	// CopiesProblem says what several copies lack to go on without any one of their nodes.
+	CopiesProblem string `json:"copies_problem,omitempty"`
+}
+
+// CopyStatus is a copy of the objects of a class. State is Missing, NotReady, Joining or Ready.
+type CopyStatus struct {
+	Name  string `json:"name"`
+	State string `json:"state"`
+	Leads bool   `json:"leads"`
 }
 
 // FunctionStatus is the state of a function in a runtime.

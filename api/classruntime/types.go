@@ -373,6 +373,11 @@ type Status struct {
 	//
 	// +optional
 	GridImage string `json:"grid_image,omitempty"`
+	// Copies are the copies of the objects that the class has or wants, each a pod of the data
+	// grid.
+	//
+	// +optional
+	Copies []CopyStatus `json:"copies,omitempty"`
 	// NfrRecommendations holds the recommended value of each dimension: replicas, cpu (in
 	// millicores) and memory (in bytes). If the class has several functions, the value is their
 	// sum, and each function also has its own values under <function_key>/<dimension>.
@@ -388,6 +393,26 @@ type Status struct {
 	// +optional
 	LastAppliedAt string `json:"last_applied_at,omitempty"`
 }
+
+// CopyStatus is the observed state of a copy of a class's objects.
+type CopyStatus struct {
+	// Name is the name of the pod.
+	Name string `json:"name"`
+	// State is Missing, NotReady, Joining or Ready.
+	State string `json:"state"`
+	// Leads reports whether this copy leads the others, or is the only one and serves.
+	//
+	// +optional
+	Leads bool `json:"leads,omitempty"`
+}
+
+// The states of a copy.
+const (
+	CopyMissing  = "Missing" // it has no pod
+	CopyNotReady = "NotReady"
+	CopyJoining  = "Joining" // its pod is ready, but does not count as a complete copy
+	CopyReady    = "Ready"
+)
 
 // ResourceRef identifies a child resource.
 type ResourceRef struct {

@@ -146,7 +146,10 @@ type ClassRuntimeStatus struct {
 	ObservedGeneration int64 `protobuf:"varint,101,opt,name=observed_generation,json=observedGeneration,proto3" json:"observed_generation,omitempty"`
 	// Whether the generation cannot run without a change. The previous one continues, and message
 	// contains the reason.
-	Failed        bool `protobuf:"varint,102,opt,name=failed,proto3" json:"failed,omitempty"`
+	Failed bool `protobuf:"varint,102,opt,name=failed,proto3" json:"failed,omitempty"`
+	// The copies of the objects, and what they lack to go on without any one of their nodes.
+	Copies        []*CopyStatus `protobuf:"bytes,103,rep,name=copies,proto3" json:"copies,omitempty"`
+	CopiesProblem string        `protobuf:"bytes,104,opt,name=copies_problem,json=copiesProblem,proto3" json:"copies_problem,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -237,6 +240,81 @@ func (x *ClassRuntimeStatus) GetFailed() bool {
 	return false
 }
 
+func (x *ClassRuntimeStatus) GetCopies() []*CopyStatus {
+	if x != nil {
+		return x.Copies
+	}
+	return nil
+}
+
+func (x *ClassRuntimeStatus) GetCopiesProblem() string {
+	if x != nil {
+		return x.CopiesProblem
+	}
+	return ""
+}
+
+// A copy of the objects of a class, which is a pod of its data grid.
+type CopyStatus struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	State         string                 `protobuf:"bytes,2,opt,name=state,proto3" json:"state,omitempty"` // Missing, NotReady, Joining or Ready
+	Leads         bool                   `protobuf:"varint,3,opt,name=leads,proto3" json:"leads,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CopyStatus) Reset() {
+	*x = CopyStatus{}
+	mi := &file_api_control_runtime_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CopyStatus) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CopyStatus) ProtoMessage() {}
+
+func (x *CopyStatus) ProtoReflect() protoreflect.Message {
+	mi := &file_api_control_runtime_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CopyStatus.ProtoReflect.Descriptor instead.
+func (*CopyStatus) Descriptor() ([]byte, []int) {
+	return file_api_control_runtime_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *CopyStatus) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *CopyStatus) GetState() string {
+	if x != nil {
+		return x.State
+	}
+	return ""
+}
+
+func (x *CopyStatus) GetLeads() bool {
+	if x != nil {
+		return x.Leads
+	}
+	return false
+}
+
 type FunctionStatus struct {
 	state              protoimpl.MessageState `protogen:"open.v1"`
 	FunctionKey        string                 `protobuf:"bytes,1,opt,name=function_key,json=functionKey,proto3" json:"function_key,omitempty"`
@@ -263,7 +341,7 @@ type FunctionStatus struct {
 
 func (x *FunctionStatus) Reset() {
 	*x = FunctionStatus{}
-	mi := &file_api_control_runtime_proto_msgTypes[1]
+	mi := &file_api_control_runtime_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -275,7 +353,7 @@ func (x *FunctionStatus) String() string {
 func (*FunctionStatus) ProtoMessage() {}
 
 func (x *FunctionStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_control_runtime_proto_msgTypes[1]
+	mi := &file_api_control_runtime_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -288,7 +366,7 @@ func (x *FunctionStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FunctionStatus.ProtoReflect.Descriptor instead.
 func (*FunctionStatus) Descriptor() ([]byte, []int) {
-	return file_api_control_runtime_proto_rawDescGZIP(), []int{1}
+	return file_api_control_runtime_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *FunctionStatus) GetFunctionKey() string {
@@ -402,7 +480,7 @@ type RevisionStatus struct {
 
 func (x *RevisionStatus) Reset() {
 	*x = RevisionStatus{}
-	mi := &file_api_control_runtime_proto_msgTypes[2]
+	mi := &file_api_control_runtime_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -414,7 +492,7 @@ func (x *RevisionStatus) String() string {
 func (*RevisionStatus) ProtoMessage() {}
 
 func (x *RevisionStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_control_runtime_proto_msgTypes[2]
+	mi := &file_api_control_runtime_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -427,7 +505,7 @@ func (x *RevisionStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevisionStatus.ProtoReflect.Descriptor instead.
 func (*RevisionStatus) Descriptor() ([]byte, []int) {
-	return file_api_control_runtime_proto_rawDescGZIP(), []int{2}
+	return file_api_control_runtime_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *RevisionStatus) GetName() string {
@@ -471,7 +549,7 @@ type NfrCompliance struct {
 
 func (x *NfrCompliance) Reset() {
 	*x = NfrCompliance{}
-	mi := &file_api_control_runtime_proto_msgTypes[3]
+	mi := &file_api_control_runtime_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -483,7 +561,7 @@ func (x *NfrCompliance) String() string {
 func (*NfrCompliance) ProtoMessage() {}
 
 func (x *NfrCompliance) ProtoReflect() protoreflect.Message {
-	mi := &file_api_control_runtime_proto_msgTypes[3]
+	mi := &file_api_control_runtime_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -496,7 +574,7 @@ func (x *NfrCompliance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NfrCompliance.ProtoReflect.Descriptor instead.
 func (*NfrCompliance) Descriptor() ([]byte, []int) {
-	return file_api_control_runtime_proto_rawDescGZIP(), []int{3}
+	return file_api_control_runtime_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *NfrCompliance) GetOverallStatus() string {
@@ -554,7 +632,7 @@ type ClassRuntimeSummary struct {
 
 func (x *ClassRuntimeSummary) Reset() {
 	*x = ClassRuntimeSummary{}
-	mi := &file_api_control_runtime_proto_msgTypes[4]
+	mi := &file_api_control_runtime_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -566,7 +644,7 @@ func (x *ClassRuntimeSummary) String() string {
 func (*ClassRuntimeSummary) ProtoMessage() {}
 
 func (x *ClassRuntimeSummary) ProtoReflect() protoreflect.Message {
-	mi := &file_api_control_runtime_proto_msgTypes[4]
+	mi := &file_api_control_runtime_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -579,7 +657,7 @@ func (x *ClassRuntimeSummary) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClassRuntimeSummary.ProtoReflect.Descriptor instead.
 func (*ClassRuntimeSummary) Descriptor() ([]byte, []int) {
-	return file_api_control_runtime_proto_rawDescGZIP(), []int{4}
+	return file_api_control_runtime_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *ClassRuntimeSummary) GetId() string {
@@ -670,7 +748,7 @@ var File_api_control_runtime_proto protoreflect.FileDescriptor
 
 const file_api_control_runtime_proto_rawDesc = "" +
 	"\n" +
-	"\x19api/control/runtime.proto\x12\foaas.runtime\x1a\x1aapi/control/resource.proto\"\xfd\x02\n" +
+	"\x19api/control/runtime.proto\x12\foaas.runtime\x1a\x1aapi/control/resource.proto\"\xd6\x03\n" +
 	"\x12ClassRuntimeStatus\x12?\n" +
 	"\tcondition\x18\x01 \x01(\x0e2!.oaas.runtime.DeploymentConditionR\tcondition\x123\n" +
 	"\x05phase\x18\x02 \x01(\x0e2\x1d.oaas.runtime.DeploymentPhaseR\x05phase\x12\x1d\n" +
@@ -681,9 +759,16 @@ const file_api_control_runtime_proto_rawDesc = "" +
 	"generation\x18d \x01(\x03R\n" +
 	"generation\x12/\n" +
 	"\x13observed_generation\x18e \x01(\x03R\x12observedGeneration\x12\x16\n" +
-	"\x06failed\x18f \x01(\bR\x06failedB\n" +
+	"\x06failed\x18f \x01(\bR\x06failed\x120\n" +
+	"\x06copies\x18g \x03(\v2\x18.oaas.runtime.CopyStatusR\x06copies\x12%\n" +
+	"\x0ecopies_problem\x18h \x01(\tR\rcopiesProblemB\n" +
 	"\n" +
-	"\b_message\"\xed\x04\n" +
+	"\b_message\"L\n" +
+	"\n" +
+	"CopyStatus\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
+	"\x05state\x18\x02 \x01(\tR\x05state\x12\x14\n" +
+	"\x05leads\x18\x03 \x01(\bR\x05leads\"\xed\x04\n" +
 	"\x0eFunctionStatus\x12!\n" +
 	"\ffunction_key\x18\x01 \x01(\tR\vfunctionKey\x12\x18\n" +
 	"\aservice\x18\x02 \x01(\tR\aservice\x12\x12\n" +
@@ -768,30 +853,32 @@ func file_api_control_runtime_proto_rawDescGZIP() []byte {
 }
 
 var file_api_control_runtime_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_api_control_runtime_proto_msgTypes = make([]protoimpl.MessageInfo, 5)
+var file_api_control_runtime_proto_msgTypes = make([]protoimpl.MessageInfo, 6)
 var file_api_control_runtime_proto_goTypes = []any{
 	(DeploymentCondition)(0),    // 0: oaas.runtime.DeploymentCondition
 	(DeploymentPhase)(0),        // 1: oaas.runtime.DeploymentPhase
 	(*ClassRuntimeStatus)(nil),  // 2: oaas.runtime.ClassRuntimeStatus
-	(*FunctionStatus)(nil),      // 3: oaas.runtime.FunctionStatus
-	(*RevisionStatus)(nil),      // 4: oaas.runtime.RevisionStatus
-	(*NfrCompliance)(nil),       // 5: oaas.runtime.NfrCompliance
-	(*ClassRuntimeSummary)(nil), // 6: oaas.runtime.ClassRuntimeSummary
-	(*ResourceReference)(nil),   // 7: oaas.deployment.ResourceReference
+	(*CopyStatus)(nil),          // 3: oaas.runtime.CopyStatus
+	(*FunctionStatus)(nil),      // 4: oaas.runtime.FunctionStatus
+	(*RevisionStatus)(nil),      // 5: oaas.runtime.RevisionStatus
+	(*NfrCompliance)(nil),       // 6: oaas.runtime.NfrCompliance
+	(*ClassRuntimeSummary)(nil), // 7: oaas.runtime.ClassRuntimeSummary
+	(*ResourceReference)(nil),   // 8: oaas.deployment.ResourceReference
 }
 var file_api_control_runtime_proto_depIdxs = []int32{
 	0, // 0: oaas.runtime.ClassRuntimeStatus.condition:type_name -> oaas.runtime.DeploymentCondition
 	1, // 1: oaas.runtime.ClassRuntimeStatus.phase:type_name -> oaas.runtime.DeploymentPhase
-	3, // 2: oaas.runtime.ClassRuntimeStatus.functions:type_name -> oaas.runtime.FunctionStatus
-	4, // 3: oaas.runtime.FunctionStatus.revisions:type_name -> oaas.runtime.RevisionStatus
-	2, // 4: oaas.runtime.ClassRuntimeSummary.status:type_name -> oaas.runtime.ClassRuntimeStatus
-	5, // 5: oaas.runtime.ClassRuntimeSummary.nfr_compliance:type_name -> oaas.runtime.NfrCompliance
-	7, // 6: oaas.runtime.ClassRuntimeSummary.resource_refs:type_name -> oaas.deployment.ResourceReference
-	7, // [7:7] is the sub-list for method output_type
-	7, // [7:7] is the sub-list for method input_type
-	7, // [7:7] is the sub-list for extension type_name
-	7, // [7:7] is the sub-list for extension extendee
-	0, // [0:7] is the sub-list for field type_name
+	4, // 2: oaas.runtime.ClassRuntimeStatus.functions:type_name -> oaas.runtime.FunctionStatus
+	3, // 3: oaas.runtime.ClassRuntimeStatus.copies:type_name -> oaas.runtime.CopyStatus
+	5, // 4: oaas.runtime.FunctionStatus.revisions:type_name -> oaas.runtime.RevisionStatus
+	2, // 5: oaas.runtime.ClassRuntimeSummary.status:type_name -> oaas.runtime.ClassRuntimeStatus
+	6, // 6: oaas.runtime.ClassRuntimeSummary.nfr_compliance:type_name -> oaas.runtime.NfrCompliance
+	8, // 7: oaas.runtime.ClassRuntimeSummary.resource_refs:type_name -> oaas.deployment.ResourceReference
+	8, // [8:8] is the sub-list for method output_type
+	8, // [8:8] is the sub-list for method input_type
+	8, // [8:8] is the sub-list for extension type_name
+	8, // [8:8] is the sub-list for extension extendee
+	0, // [0:8] is the sub-list for field type_name
 }
 
 func init() { file_api_control_runtime_proto_init() }
@@ -801,16 +888,16 @@ func file_api_control_runtime_proto_init() {
 	}
 	file_api_control_resource_proto_init()
 	file_api_control_runtime_proto_msgTypes[0].OneofWrappers = []any{}
-	file_api_control_runtime_proto_msgTypes[1].OneofWrappers = []any{}
-	file_api_control_runtime_proto_msgTypes[3].OneofWrappers = []any{}
+	file_api_control_runtime_proto_msgTypes[2].OneofWrappers = []any{}
 	file_api_control_runtime_proto_msgTypes[4].OneofWrappers = []any{}
+	file_api_control_runtime_proto_msgTypes[5].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_control_runtime_proto_rawDesc), len(file_api_control_runtime_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   5,
+			NumMessages:   6,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

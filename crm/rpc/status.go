@@ -90,6 +90,12 @@ func statusOf(r *classruntime.ClassRuntime) *control.ClassRuntimeStatus {
 		}
 	}
 	s.Message = &message
+	for _, c := range r.Status.Copies {
+		s.Copies = append(s.Copies, &control.CopyStatus{Name: c.Name, State: c.State, Leads: c.Leads})
+	}
+	if c := meta.FindStatusCondition(r.Status.Conditions, classruntime.Replicated); c != nil && c.Status != metav1.ConditionTrue {
+		s.CopiesProblem = c.Message
+	}
 	return s
 }
 

@@ -107,6 +107,19 @@ func TestSummary(t *testing.T) {
 	}
 }
 
+// TestCopies checks that the message of the condition Replicated is a problem only while it is false.
+func TestCopies(t *testing.T) {
+	r := &classruntime.ClassRuntime{}
+	r.Status.Copies = []classruntime.CopyStatus{{Name: "a", State: classruntime.CopyReady, Leads: true}}
+	for value, problem := range map[metav1.ConditionStatus]string{"True": "", "False": "some copies"} {
+		condition(classruntime.Replicated, value, "R", "some copies")(r)
+		got := statusOf(r)
+		if len(got.Copies) != 1 || !proto.Equal(got.Copies[0], &control.CopyStatus{Name: "a", State: "Ready", Leads: true}) || got.CopiesProblem != problem {
+			t.Errorf("Replicated is %s: %v", value, got)
+		}
+	}
+}
+
 // TestList checks every filter.
 func TestList(t *testing.T) {
 	r := newRig(t)

@@ -449,6 +449,29 @@ spec:
                 x-kubernetes-list-map-keys:
                 - type
                 x-kubernetes-list-type: map
+              copies:
+                description: |-
+                  Copies are the copies of the objects that the class has or wants, each a pod of the data
+                  grid.
+                items:
+                  description: CopyStatus is the observed state of a copy of a class's
+                    objects.
+                  properties:
+                    leads:
+                      description: Leads reports whether this copy leads the others,
+                        or is the only one and serves.
+                      type: boolean
+                    name:
+                      description: Name is the name of the pod.
+                      type: string
+                    state:
+                      description: State is Missing, NotReady, Joining or Ready.
+                      type: string
+                  required:
+                  - name
+                  - state
+                  type: object
+                type: array
               functions:
                 items:
                   description: FunctionStatus is the observed state of a function.

@@ -248,6 +248,15 @@ func TestRuntimeConditions(t *testing.T) {
 	}
 }
 
+func TestCopies(t *testing.T) {
+	got := runtimeStatus(&control.ClassRuntimeStatus{
+		Copies: []*control.CopyStatus{{Name: "a", State: "Ready", Leads: true}}, CopiesProblem: "1 of 3 copies",
+	})
+	if len(got.Copies) != 1 || got.Copies[0] != (pm.CopyStatus{Name: "a", State: "Ready", Leads: true}) || got.CopiesProblem != "1 of 3 copies" {
+		t.Errorf("%+v", got)
+	}
+}
+
 // TestDeployToOaaSRS checks that a deployment succeeds as soon as a Class Runtime Manager of
 // OaaS-RS has accepted it, because that one has no generations.
 func TestDeployToOaaSRS(t *testing.T) {

@@ -75,7 +75,7 @@ func runtime(s *control.ClassRuntimeSummary) pm.Runtime {
 func runtimeStatus(s *control.ClassRuntimeStatus) *pm.RuntimeStatus {
 	status := &pm.RuntimeStatus{
 		Condition: orUnknown(conditions, s.Condition, pm.ConditionUnknown), Phase: orUnknown(phases, s.Phase, pm.PhaseUnknown),
-		Message: s.Message, LastUpdated: s.LastUpdated,
+		Message: s.Message, LastUpdated: s.LastUpdated, CopiesProblem: s.CopiesProblem,
 	}
 	switch {
 	case s.Failed:
@@ -86,6 +86,9 @@ func runtimeStatus(s *control.ClassRuntimeStatus) *pm.RuntimeStatus {
 	}
 	for _, f := range s.Functions {
 		status.Functions = append(status.Functions, functionStatus(f))
+	}
+	for _, c := range s.Copies {
+		status.Copies = append(status.Copies, pm.CopyStatus{Name: c.Name, State: c.State, Leads: c.Leads})
 	}
 	return status
 }
