@@ -79,6 +79,28 @@ export function lettersOf({ cls, partitions }, again, signal) {
 		},
 	];
 	const list = longTable(`Dead letters of ${cls}`, columns, source);
+
+	/** Returns the numbers of the letters, page by page. It goes on when the user leaves, so that dropping does. */
+	async function* all() {
+		for (let partition = 0, after = 0; partition < partitions;) {
+			/** @type {{dead_letters: Letter[]}} */
+			const { dead_letters: rows } = await get(at`/api/class/${cls}/${partition}/dead-letters?after=${after}&limit=1000`);
+			const seqs = rows.map((l) => l.seq);
+			yield { partition, seqs };
+			after = seqs.at(-1) ?? 0;
+			if (seqs.length === 0) partition++;
+		}
+	}
+
+	/** Returns the letters that are there, each as its partition and its number. */
+	async function numbers() {
+		const found = new Set();
+		for await (const { partition, seqs } of all()) {
+			signal.throwIfAborted();
+			for (const seq of seqs) found.add(`${partition} ${seq}`);
+		}
+		return found;
+	}
 	return {
 		element: h("div", null, h("h3", null, cls), buttons, command(oaas("trigger replay", [cls], "--all")), notice, list.element),
 		/** @param {number} now */
@@ -91,11 +113,18 @@ export function lettersOf({ cls, partitions }, again, signal) {
 					await again();
 				}),
 				button(`Drop ${events()}…`, async () => {
+					const counted = await numbers();
+					if (counted.size === 0) return again();
 					if (!await confirmed({
 						title: `Drop the dead letters of ${cls}?`, verb: "Drop them", word: cls,
-						text: `${events()} will be deleted and never delivered. This cannot be undone.`,
+						text: `${count(counted.size, "event")} will be deleted and never delivered. This cannot be undone.`,
 					})) return;
-					const { count: n } = await post("POST", at`/api/class/${cls}/_/dead-letters/drop`, { all: true });
+					let n = 0;
+					// Others may have dropped some meanwhile, for which the platform would refuse all.
+					for await (const { partition, seqs: there } of all()) {
+						const seqs = there.filter((seq) => counted.has(`${partition} ${seq}`));
+						if (seqs.length > 0) n += (await post("POST", at`/api/class/${cls}/${partition}/dead-letters/drop`, { seqs })).count;
+					}
 					say(`${count(n, "event")} dropped`);
 					await again();
 				}, { class: "danger" }));
