@@ -3,25 +3,40 @@
 import { Failure, address, at, changing, every, get, has, inTurn, linesOf, post, send } from "../api.js";
 import { badge, button, command, confirmed, empty, field, h, head, problem, put, say, section, table } from "../dom.js";
 import { count, oaas, size, when } from "../text.js";
-import { apply, chosen } from "./package.js";
+import { apply, chosen, forgotten, revisionOf, title } from "./package.js";
 
 /**
- * @typedef {{key: string, package_name: string, class_key: string, target_envs?: string[], condition: string, odgm?: {partition_count?: number, options?: Options}}} Deployment
- * @typedef {{name: string, version: string | null, classes: {key: string, options?: Options, state_spec?: {persistent: boolean} | null}[],
+ * @typedef {{key: string, package_name: string, class_key: string, target_envs?: string[], condition: string, odgm?: {partition_count?: number, options?: Options},
+ *   status?: {revision?: number, serving_revision?: number} | null}} Deployment
+ * @typedef {{name: string, version: string | null, classes: {key: string, options?: Options, state_spec?: {persistent: boolean} | null, history?: {keep: string}}[],
  *   functions: {key: string, runtime?: string}[], dependencies: string[]}} Package
  * @typedef {{storage_backend?: string}} Options
  * @typedef {{path?: string, message: string}} Warning
- * @typedef {[Package[], Deployment[], {id: string, size: number, built_at?: string}[]]} Stored
+ * @typedef {[Package[], Deployment[], {id: string, size: number, built_at?: string}[], string[]]} Stored
+ * The last one has, for each package, the older versions that run.
  */
 
 /** @param {import("../app.js").Place} place */
 export async function page({ signal }) {
 	const list = h("div"), note = h("div", { "aria-live": "polite" });
 	const show = changing((/** @type {Stored} */ all) => put(list, stored(all, look)));
+	/** Versions by package, with what was known when they were read. @type {Map<string, {state: string, versions: import("./package.js").Version[]}>} */
+	const read = new Map();
+	/** Names the versions of a package that run although a newer one is stored. @param {Package} p @param {Deployment[]} all */
+	async function older(p, all) {
+		const own = all.filter((d) => d.package_name === p.name), running = own.map((d) => revisionOf(d, own)), state = JSON.stringify([p, running]);
+		if (own.length === 0) return "";
+		if (read.get(p.name)?.state !== state) read.set(p.name, { state, versions: await get(at`/api/v1/packages/${p.name}/versions`, signal) });
+		return read.get(p.name)?.versions.filter((v) => !v.current && running.includes(v.revision)).map(title).join(", ") ?? "";
+	}
 	/** @type {() => Promise<void>} */
-	const look = inTurn(async () => show(await Promise.all([
-		get("/api/v1/packages", signal), get("/api/v1/deployments", signal), get("/api/v1/artifacts", signal).catch(() => []),
-	])));
+	const look = inTurn(async () => {
+		/** @type {[Stored[0], Stored[1], Stored[2]]} */
+		const [packages, deployments, modules] = await Promise.all([
+			get("/api/v1/packages", signal), get("/api/v1/deployments", signal), get("/api/v1/artifacts", signal).catch(() => []),
+		]);
+		show([packages, deployments, modules, await Promise.all(packages.map((p) => older(p, deployments).catch(() => "")))]); // one may be deleted meanwhile
+	});
 	await look();
 	void every(3000, signal, look);
 	const input = h("input", { type: "file", accept: ".json,.yaml,.yml,.wasm", "aria-label": "Package file or WebAssembly module", change: () => take(input.files) });
@@ -61,12 +76,12 @@ export async function page({ signal }) {
  * @param {Stored} all
  * @param {() => unknown} changed
  */
-function stored([packages, deployments, modules], changed) {
+function stored([packages, deployments, modules, older], changed) {
 	return [
 		packages.length === 0 ? empty("There are no packages. Make a project and deploy it:", "oaas func create hello -t go", "oaas func deploy hello")
-			: table("Packages", ["Package", "Version", "Classes", "Functions", "Deployed"], packages.map((p) => [
+			: table("Packages", ["Package", "Version", "Classes", "Functions", "Deployed"], packages.map((p, i) => [
 				h("a", { href: at`#/packages/${p.name}` }, p.name), p.version ?? "–", p.classes.map((c) => c.key).join(", "), p.functions.map((f) => f.key).join(", "),
-				`${deployments.filter((d) => d.package_name === p.name).length} of ${p.classes.length}`,
+				[`${deployments.filter((d) => d.package_name === p.name).length} of ${p.classes.length}`, " ", older[i] && badge(`runs the older version ${older[i]}`, "busy")],
 			])),
 		modules.length > 0 && section("WebAssembly modules", table("Modules", ["SHA-256", "Size", "Built", ""], modules.map((m) => [
 			h("a", { href: address(at`/api/v1/artifacts/${m.id}`), download: `${m.id}.wasm` }, m.id.slice(0, 16)), size(m.size), m.built_at ? when(m.built_at) : "–",
@@ -114,20 +129,21 @@ async function store(file) {
  */
 async function deploy(name, given, warnings) {
 	/** @type {[Package, Deployment[], import("./topology.js").Environment[]]} */
-	const [{ classes }, now, environments] = await Promise.all([
+	const [pkg, now, environments] = await Promise.all([
 		get(at`/api/v1/packages/${name}`), get(at`/api/v1/deployments?package_name=${name}`), get("/api/v1/envs"),
 	]);
 	/** @type {Partial<Deployment>[]} */
 	const all = given.length > 0 ? given.map((d) => ({ ...d, package_name: name }))
-		: classes.map((c) => now.find((d) => d.class_key === c.key) ?? { key: `${name}-${c.key}`, package_name: name, class_key: c.key });
+		: pkg.classes.map((c) => now.find((d) => d.class_key === c.key) ?? { key: `${name}-${c.key}`, package_name: name, class_key: c.key });
 	const open = environments.length > 1 ? all.filter((d) => !d.target_envs?.length) : [];
-	const also = h("div", null, warnings.map((w) => h("p", { class: "warning" }, w.path && h("code", null, w.path), ` ${w.message}`)));
+	const loss = await forgotten(pkg, now, all.map((d) => d.class_key));
+	const also = h("div", null, loss && h("p", { class: "warning" }, loss), warnings.map((w) => h("p", { class: "warning" }, w.path && h("code", null, w.path), ` ${w.message}`)));
 	if (open.length > 0) {
-		const targets = await chosen(name, environments, [], also);
+		const targets = await chosen(name, environments, [], also, loss ? name : undefined);
 		if (!targets) return;
 		for (const d of open) Object.assign(d, targets);
 	} else if (all.length === 0 || !await confirmed({
-		title: `Deploy ${name}?`, verb: "Deploy", back: "Not now", harmless: true, also,
+		title: `Deploy ${name}?`, verb: "Deploy", back: "Not now", harmless: !loss, word: loss ? name : undefined, also,
 		text: `The package is stored. ${count(all.length, "class")} will be deployed: ${all.map((d) => d.class_key).join(", ")}.`,
 	})) return;
 	await apply(all);
