@@ -11,6 +11,8 @@ import { count, oaas, quoted, when } from "../text.js";
  *   ready_nodes: number | null}}} Environment
  * A node that keeps a copy of the data. Without an id, it does not answer.
  * @typedef {{name: string, id: string, term: number, leader?: string, voter: boolean, applied: number, drained?: boolean, unreachable?: boolean}} Member
+ * A class in an environment. On a cluster, it has a grid of its own.
+ * @typedef {{class_key: string, cluster_name: string | null, status: {copies?: {name: string, state: string, leads: boolean}[], copies_problem?: string} | null}} Runtime
  */
 
 /** The order of the columns. Packages are left out: the names of classes begin with them. */
@@ -23,16 +25,18 @@ export async function page({ signal }) {
 	const show = changing((/** @type {Graph} */ g) => put(picture, g.nodes.length ? graph(withFunctions(g), signal) : empty("Nothing is deployed.", "oaas func deploy hello")));
 	const zenoh = has("GET /api/v1/status") ? (await get("/api/v1/status", signal)).zenoh : "";
 	const look = async () => {
-		/** @type {[Graph, Graph | Failure, Environment[], Member[], import("../dom.js").Child[][]]} */
-		const [deployed, network, environments, members, fleet] = await Promise.all([
+		/** @type {[Graph, Graph | Failure, Environment[], Member[], import("../dom.js").Child[][], Runtime[]]} */
+		const [deployed, network, environments, members, fleet, runtimes] = await Promise.all([
 			get("/api/v1/topology", signal), get("/api/v1/topology?source=zenoh", signal).catch((/** @type {Failure} */ e) => e), get("/api/v1/envs", signal),
-			copiesOf(signal), devices(signal),
+			copiesOf(signal), devices(signal), has("GET /api/v1/class-runtimes") ? get("/api/v1/class-runtimes", signal) : [],
 		]);
+		const gridded = runtimes.filter((r) => r.status?.copies);
 		renew(above, section(["Environments", "oaas environments list"], table("Environments", ["Environment", "State", "Nodes", "Version", "Gateway", "Last seen"], environments.map((e) => [
 			e.name, badge(e.health.status.toLowerCase(), e.health.status === "Healthy" ? "good" : "bad"),
 			e.health.node_count === null ? "–" : `${e.health.ready_nodes} of ${e.health.node_count} ready`, e.health.crm_version ?? "–", e.gateway_url ?? "–",
 			when(e.health.last_seen),
-		]))), members.length > 0 && section(["Copies of the data", "oaas grid status"], copies(members)));
+		]))), members.length > 0 && section(["Copies of the data", "oaas grid status"], copies(members)),
+		gridded.length > 0 && section(["Grids", "oaas class-runtimes list"], grids(gridded)));
 		show(deployed);
 		renew(below, fleet.length > 0 && section("Devices", table("Devices", ["Class", "Online", "Offline"], fleet)),
 			section(["Network", oaas("topology analyze", [], zenoh && `-z ${quoted(zenoh)}`)], network instanceof Error ? problem(network) : routers(network)));
@@ -94,6 +98,19 @@ function copies(members) {
 			: m.drained ? badge("drained", "calm") : badge("ok", "good"),
 		leader && m.id ? Math.max(0, leader.applied - m.applied).toLocaleString("en") : "–",
 	]));
+}
+
+/** The grid of each class: its copies, the one that leads, and what is missing. @param {Runtime[]} runtimes */
+function grids(runtimes) {
+	return table("Grids", ["Class", "Environment", "Copies", "Leader", "Missing"], runtimes.map(({ class_key: name, cluster_name: env, status }) => {
+		const all = status?.copies ?? [], lacking = all.filter((c) => c.state !== "Ready");
+		return [
+			h("a", { href: at`#/classes/${name}` }, name), env ?? "–",
+			all.map((c) => h("div", null, c.name, " ", badge(c.state.replace(/\B[A-Z]/g, " $&").toLowerCase(), c.state === "Ready" ? "good" : c.state === "Joining" ? "busy" : "bad"))),
+			all.find((c) => c.leads)?.name ?? badge("none", "bad"),
+			h("span", { class: "wrap" }, status?.copies_problem ?? (lacking.map((c) => c.name).join(", ") || "–")),
+		];
+	}));
 }
 
 /**
