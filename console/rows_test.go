@@ -126,15 +126,12 @@ func TestRows(t *testing.T) {
 		p.Until(`document.querySelector("[aria-sort=ascending]").textContent === "Object"`)
 		shows(slices.Sorted(slices.Values(ids())), 0)
 	})
-	p.Step("the number of all objects, some of which have no place in the order", func() {
+	p.Step("the number of the objects that have a place in the order", func() {
 		send(t, http.MethodPut, address+objects+"/calf/entries/age", strings.NewReader("1"))
 		p.Click("th button", "milk")
 		p.Sees("more than 200 objects with milk")
 		p.Click("button", "Count")
-		p.Sees("1,601 objects at ")
-		if text := browser.Get[string](p, `document.querySelector(".state").innerText`); strings.Contains(text, "with milk") {
-			p.T.Errorf("the list says %q", text)
-		}
+		p.Sees("1,600 objects with milk at ")
 	})
 	p.Step("a search that is stopped before anything is found", func() {
 		browser.Get[bool](p, `(window.fetch = (url, o) => url.includes("where=")

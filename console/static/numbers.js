@@ -8,7 +8,7 @@ import { number, oaas, quoted, when } from "./text.js";
 const functions = [["avg", "Average"], ["min", "Smallest"], ["max", "Largest"], ["sum", "Sum"]];
 
 /** Words that are no names in a condition. */
-const reserved = /^(as|break|const|continue|else|false|for|function|if|import|in|let|loop|package|namespace|null|return|true|var|void|while)$/;
+export const reserved = /^(as|break|const|continue|else|false|for|function|if|import|in|let|loop|package|namespace|null|return|true|var|void|while)$/;
 
 /** @typedef {{group?: Record<string, unknown>, count: number} & Record<string, Record<string, unknown>>} Group */
 

@@ -3,7 +3,8 @@
 
 import { Failure, at, follow, get, keepFilter, soon } from "./api.js";
 import { badge, button, command, empty, field, h, problem, put } from "./dom.js";
-import { numbers } from "./numbers.js";
+import { comparesNames, hints } from "./hints.js";
+import { numbers, reserved } from "./numbers.js";
 import { full, longTable, pages } from "./rows.js";
 import { bytesOf, count, kindOf, oaas, quoted, size, textOf, when } from "./text.js";
 
@@ -187,15 +188,26 @@ export function objects(about, query, signal) {
 	let counter = null;
 	/** Counts the objects that match. */
 	async function countAll() {
-		const { where } = asked, own = counter = new AbortController();
+		const { where, sort } = asked, own = counter = new AbortController(), key = sort.replace(/^-/, "");
+		const sorted = !/^(id|version|)$/.test(key) && hasOrder(key, about.entries?.find((e) => e.key === key)?.type);
+		const listed = sorted && where ? `(${where}\n) && ${sorted}` : sorted || where; // the condition may end with a comment
 		changed();
 		try {
-			const { groups } = await get(at`/api/class/${cls}/_/objects?count=true&where=${where}`, AbortSignal.any([signal, own.signal]));
-			if (counter === own) counted = `${count(groups[0]?.count ?? 0, "object")}${where && " matched"} at ${when(new Date())}`;
+			const { groups } = await get(at`/api/class/${cls}/_/objects?count=true&where=${listed}`, AbortSignal.any([signal, own.signal]));
+			if (counter === own) counted = `${count(groups[0]?.count ?? 0, "object")}${sorted ? ` with ${key}` : ""}${where && " matched"} at ${when(new Date())}`;
 		} finally {
 			if (counter === own) counter = null;
 			if (where === asked.where) changed();
 		}
+	}
+	let hinted = { where: "", place: h("div") };
+	/** Returns the place of the hints for a condition. They are read once. @param {string} where */
+	function hintsFor(where) {
+		if (hinted.where !== where) {
+			const { place } = hinted = { where, place: h("div") };
+			hints(cls, where, signal).then((all) => put(place, all.map((text) => h("p", { class: "calm" }, text))), () => {}); // they are only hints
+		}
+		return hinted.place;
 	}
 	/** @param {unknown} [error] */
 	function changed(error) {
@@ -231,7 +243,8 @@ export function objects(about, query, signal) {
 		const entries = keys.length > 0 ? keys : about.entries?.map((e) => e.key) ?? [];
 		const n = source.count(), key = sort.replace(/^-/, "");
 		put(notice, n === 0 && (where || sort ? [h("p", { class: "calm" }, stopped ? "Nothing was found before the search was stopped." : where ? `No object matches.${entries.length > 0 ? ` The objects have the entries ${entries.join(", ")}.` : ""}` : `No object has ${key}.`), word]
-			: empty("There are no objects yet. An object exists from its first change on:", oaas("object set", [cls, "a1", "note=hello"]))));
+			: empty("There are no objects yet. An object exists from its first change on:", oaas("object set", [cls, "a1", "note=hello"]))),
+		where && !stopped && (n === 0 || comparesNames(where)) && hintsFor(where));
 		list.element.hidden = n === 0;
 		const counting = source.more() && (counter ? [" ", badge("counting", "busy"), " ", button("Stop", () => counter?.abort(), { class: "quiet" })] : button("Count", countAll, { class: "quiet" }));
 		const rows = source.more() ? Math.max(0, n - 1) : n, partly = source.more() && rows % pageSize > 0;
@@ -271,6 +284,19 @@ export function objects(about, query, signal) {
 		h("form", { class: "go", submit: (/** @type {Event} */ e) => { e.preventDefault(); location.hash = at`#/classes/${cls}/${open.value.trim()}`; } },
 			open, h("button", null, "Open")), h("p", { class: "state" }, live, " ", progress, total));
 	return { element: h("div", null, bar, notice, list.element, sums.element), command: same, refresh, where: () => search.value.trim() };
+}
+
+/**
+ * Returns the condition for the objects that a list has if it is sorted by an entry: those with a number, a text or a
+ * boolean there. With the type of the entry, the platform can answer from its index.
+ * @param {string} key
+ * @param {string} [type]
+ */
+function hasOrder(key, type = "any") {
+	const e = /^[a-z_]\w*$/.test(key) && !reserved.test(key) && key !== "entries" ? key : `entries[${JSON.stringify(key)}]`;
+	/** @type {Record<string, string>} */
+	const tests = { number: `${e} >= -${Number.MAX_VALUE}`, text: `${e} >= ""`, boolean: `${e} in [true, false]` };
+	return tests[type] ?? `(${Object.values(tests).join(" || ")})`;
 }
 
 /** @param {string} prefix */
