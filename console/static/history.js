@@ -109,8 +109,13 @@ export function journal(cls, id, writes, signal) {
 		return "…";
 	}
 
-	/** Writes the object as it was in a version, after a question that says what that changes. @param {number} version */
-	async function bringBack(version) {
+	/**
+	 * Writes the object as it was in a version, after a question that says what that changes.
+	 * @param {number} version
+	 * @param {boolean} [again] whether somebody else has written during the last question
+	 * @returns {Promise<void>}
+	 */
+	async function bringBack(version, again) {
 		const [now, then] = await Promise.all([stateOf(path, "", signal), stateOf(path, `&as_of=v${version}`, signal)]);
 		const changes = [...new Set([...now.entries.keys(), ...then.entries.keys()])].sort().map((key) => ({ key, now: now.entries.get(key), then: then.entries.get(key) }))
 			.filter((c) => c.now?.version !== c.then?.version && (c.now?.data !== c.then?.data || c.now?.size !== c.then?.size || (c.now?.size ?? 0) > cut));
@@ -118,17 +123,23 @@ export function journal(cls, id, writes, signal) {
 		const few = table("What changes", ["Entry", "Now", "Then"], changes.slice(0, 20).map((c) => [c.key, c.now ? shown(c.now) : "–", c.then ? shown(c.then) : "–"]));
 		if (!await confirmed({
 			title: `Bring back version ${version} of ${id}?`, verb: "Bring it back",
-			text: `${count(changes.length, "entry")} will change${changes.length > 20 ? "; these are the first 20" : ""}. The present state stays in the journal.`,
+			text: `${again ? `Somebody else has changed ${id} meanwhile, so nothing was written. ` : ""}${count(changes.length, "entry")} will change${changes.length > 20 ? "; these are the first 20" : ""}. The present state stays in the journal.`,
 			also: h("div", null, few, command(oaas("object revert", [cls, id], `--as-of v${version}`))),
 		})) return;
-		/** @param {number} to @param {number} from what it has to be now, or 0 for no object */
+		/**
+		 * Returns the version that it has written, or 0 if somebody else was first.
+		 * @param {number} to
+		 * @param {number} from what it has to be now, or 0 for no object
+		 */
 		const revert = async (to, from) => {
-			const answer = await send("POST", `${path}/revert?as_of=v${to}`, { headers: from ? { "If-Match": `"${from}"` } : { "If-None-Match": "*" } });
+			const answer = await send("POST", `${path}/revert?as_of=v${to}`, { headers: from ? { "If-Match": `"${from}"` } : { "If-None-Match": "*" } })
+				.catch((error) => { if (error.code !== "VERSION_MISMATCH" && error.status !== 412) throw error; });
 			await load();
-			return (await answer.json()).version;
+			return answer ? (await answer.json()).version : 0;
 		};
 		const written = await revert(version, now.version);
-		say(`${id} is as it was in version ${version}`, now.version ? { undo: () => revert(now.version, written) } : {});
+		if (!written) return bringBack(version, true);
+		say(`${id} is as it was in version ${version}`, now.version ? { undo: async () => { if (!await revert(now.version, written)) await bringBack(now.version, true); } } : {});
 	}
 
 	void load();

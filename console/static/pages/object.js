@@ -7,7 +7,7 @@ import { device } from "../device.js";
 import { chart, journal } from "../history.js";
 import { shown } from "../objects.js";
 import { full, longTable, pages } from "../rows.js";
-import { bytesOf, count, kindOf, numberIn, oaas, size, textOf, when } from "../text.js";
+import { bytesOf, count, jsonOf, kindOf, numberIn, oaas, size, textOf, when } from "../text.js";
 import { timersNow, timersOf } from "../timers.js";
 import { changeTable } from "./activity.js";
 
@@ -212,9 +212,10 @@ function entries(about, id, writes, signal, plot) {
 	async function edit(e) {
 		const now = await read(e.key, signal); // the row may be older, or have only the beginning
 		if (!now) return say(`${e.key} was deleted`, { bad: true });
-		const text = now.size > most ? null : textOf(bytesOf(now.data));
+		const stored = now.size > most ? null : textOf(bytesOf(now.data));
+		const inQuotes = stored !== null && kindOf(stored) === "text" && jsonOf(stored) === stored.trim(), text = inQuotes ? String(JSON.parse(stored)) : stored;
 		if (text === null || !keepsLines(text)) return say("This value is too long to be edited here, or not text whose lines all end in the same way", { bad: true });
-		const form = editors.get(e.key) ?? editor(e, text, now);
+		const form = editors.get(e.key) ?? editor(e, text, now, inQuotes);
 		editors.set(e.key, form);
 		list.element.scrollLeft = 0; // so that all of the form can be seen
 		redraw(e);
@@ -235,8 +236,9 @@ function entries(about, id, writes, signal, plot) {
 	 * @param {Entry} e
 	 * @param {string} before
 	 * @param {Stored} known what the user has seen
+	 * @param {boolean} inQuotes whether the entry holds a text as JSON, which is edited without its quotes
 	 */
-	function editor(e, before, known) {
+	function editor(e, before, known, inQuotes) {
 		const text = h("textarea", { rows: 1, spellcheck: "false", "aria-label": `Value of ${e.key}` });
 		text.value = before;
 		const note = h("div", { "aria-live": "polite" });
@@ -258,7 +260,9 @@ function entries(about, id, writes, signal, plot) {
 			if (gone.length > 0) changed();
 		};
 		// Browsers write all line ends in their own way.
-		const written = () => (before.includes("\r\n") ? text.value.replaceAll("\n", "\r\n") : text.value);
+		const typed = () => (before.includes("\r\n") ? text.value.replaceAll("\n", "\r\n") : text.value);
+		let quote = inQuotes; // as the user has chosen for what is being saved
+		const written = () => (quote ? JSON.stringify(typed()) : typed());
 
 		/**
 		 * Writes or deletes the entry, unless somebody else has changed it. Then the user has to choose.
@@ -271,7 +275,7 @@ function entries(about, id, writes, signal, plot) {
 				await send(method, path + at`/entries/${e.key}`, { ...method === "PUT" && { body: new Blob([written()]) }, headers: anyway ? {} : { "If-Match": known.tag } });
 			} catch (error) {
 				const failure = error instanceof Failure ? error : new Failure(String(error));
-				if (failure.code !== "VERSION_MISMATCH") return tell(problem(failure)), false;
+				if (!["VERSION_MISMATCH", "NO_OBJECT", "NO_ENTRY"].includes(failure.code)) return tell(problem(failure)), false;
 				const theirs = await read(e.key);
 				const same = theirs?.data === known.data && theirs.size === known.size;
 				// Who chooses knows the value of this moment, and not a later one.
@@ -292,18 +296,20 @@ function entries(about, id, writes, signal, plot) {
 		const done = () => { end(); source.refresh(); };
 
 		/**
-		 * @param {boolean} [anyKind] whether a number may become a text
+		 * @param {"text" | "any"} [as] what the user has chosen for a value of another type
 		 * @returns {Promise<void>}
 		 */
-		async function save(anyKind) {
-			const was = kindOf(before), is = kindOf(text.value), a = (/** @type {string} */ kind) => (/^(text|nothing)$/.test(kind) ? kind : `${/^[aeiou]/.test(kind) ? "an" : "a"} ${kind}`);
-			if (!anyKind && was !== is && before !== "") {
+		async function save(as) {
+			const was = inQuotes ? "text" : kindOf(before), is = kindOf(text.value), a = (/** @type {string} */ kind) => (/^(text|nothing)$/.test(kind) ? kind : `${/^[aeiou]/.test(kind) ? "an" : "a"} ${kind}`);
+			// A text in quotes that has looked like a number before may do so again.
+			if (!as && was !== is && kindOf(before) !== is && (before !== "" || inQuotes)) {
 				const indexed = about.entries?.some((one) => one.index && one.key === e.key); // the platform refuses other values
 				return tell(h("p", { class: "warning" }, `${e.key} holds ${a(was)}; this is ${a(is)}.`,
 					was === "number" && /^-?\d+,\d+$/.test(text.value.trim()) && ` Write ${text.value.trim().replace(",", ".")}`),
-				was === "text" && button("Save it as text", () => { text.value = JSON.stringify(text.value); return save(); }), " ",
-				!indexed && button("Save it anyway", () => save(true)));
+				was === "text" && button("Save it as text", () => save("text")), " ",
+				!indexed && button("Save it anyway", () => save("any")));
 			}
+			quote = as ? as === "text" : inQuotes;
 			if (await change("PUT")) done();
 		}
 
