@@ -52,6 +52,8 @@ export function longTable(label, columns, source, o = {}) {
 	const element = h("div", { class: "long scroll", role: "group", "aria-label": label, tabindex: 0, scroll, keydown: move, focusin: stops }, table);
 	let asked = false, atEnd = true, come = 0; // rows that have come before the others since the last frame, less those that have gone
 	let wish = 0; // the row to scroll to
+	/** The cell that a key has led to, until its row is loaded. @type {{row: number, column: number} | null} */
+	let sought = null;
 	/**
 	 * A list that is higher than an element can be is `surplus` pixels higher than the scroll bar says. Its rows are `shift`
 	 * pixels further down: the more, the further the bar is. Small steps leave that as it is, so rows do not jump.
@@ -111,9 +113,19 @@ export function longTable(label, columns, source, o = {}) {
 		e.preventDefault();
 		const i = Math.max(0, Math.min(source.count() - 1, old[0] + step)), height = rowHeight();
 		to(Math.min(i * height, Math.max(place(), (i + 2) * height - element.clientHeight))); // below the titles
+		sought = { row: i, column: cell.cellIndex };
+		element.focus({ preventScroll: true });
 		now();
-		const row = shown.get(i)?.row, controls = /** @type {"a"} */ ("a, button");
-		(row?.cells[cell.cellIndex]?.querySelector(controls) ?? row?.querySelector(controls) ?? element).focus({ preventScroll: true });
+	}
+
+	/** Gives the focus to the cell that is sought once its row is there, unless the user has gone elsewhere. */
+	function arrive() {
+		if (!sought) return;
+		const found = document.activeElement === element ? shown.get(Math.min(sought.row, source.count() - 1)) : undefined;
+		if (found && found.item === undefined) return;
+		const controls = /** @type {"a"} */ ("a, button"), { column } = sought;
+		sought = null;
+		(found?.row.cells[column]?.querySelector(controls) ?? found?.row.querySelector(controls))?.focus({ preventScroll: true });
 	}
 
 	/** @param {Column<T>[]} list */
@@ -192,6 +204,7 @@ export function longTable(label, columns, source, o = {}) {
 		heightOf(above, Math.max(0, first * height - shift));
 		heightOf(below, Math.max(0, (count - last) * height - surplus() + shift));
 		if (stay) element.scrollTop = element.scrollHeight;
+		arrive();
 		stops();
 	}
 
@@ -246,8 +259,9 @@ export function tailTable(label, columns, none, join = () => null) {
 	const t = longTable(label, columns, { count: () => passed.length, item: (i) => passed[i], key: (item) => item }, { tail: true });
 	const nothing = h("p", { class: "calm" }), stalled = h("p", { class: "warning", hidden: true });
 	let first = "Loading…"; // what stands there until something comes
+	let unmatched = ""; // what stands there if nothing passes the filter
 	function draw() {
-		if (passed.length === 0) put(nothing, all.length > 0 ? "Nothing matches the filter." : first);
+		if (passed.length === 0) put(nothing, all.length > 0 ? unmatched || "Nothing matches the filter." : first);
 		t.element.hidden = passed.length === 0;
 		nothing.hidden = passed.length > 0;
 		t.draw();
@@ -290,9 +304,9 @@ export function tailTable(label, columns, none, join = () => null) {
 			put(stalled, `Not live: ${first}`);
 			draw();
 		},
-		/** @param {(item: T) => boolean} next */
-		filter(next) {
-			test = next;
+		/** @param {(item: T) => boolean} next @param {string} [otherwise] what to say if nothing passes */
+		filter(next, otherwise = "") {
+			[test, unmatched] = [next, otherwise];
 			passed = all.filter(test);
 			draw();
 		},

@@ -59,7 +59,7 @@ export function activities(signal, traced) {
 		{ name: "Took", width: 84, late: 1, cell: (a) => (a.ms ? took(a.ms) : "") },
 		{
 			name: "Trace", width: 84, late: 1, cell: ({ trace }) => (trace
-				? h("a", { href: at`#/activity?text=${trace}`, title: "Show the call with all that it has caused", click: (e) => traced?.(trace, e) }, trace.slice(0, 6)) : ""),
+				? h("a", { href: at`#/activity?text=${trace}`, title: "Show the call with the calls and triggers that it has caused", click: (e) => traced?.(trace, e) }, trace.slice(0, 6)) : ""),
 		},
 	]), "Nothing has happened here yet.", (a, b) => (a.kind === "log" && b.kind === "log" && a.function === b.function && !b.missed && continues(a.message ?? "", b.message ?? "")
 		? { ...a, message: `${a.message}\n${b.message}` } : null));
@@ -90,7 +90,8 @@ export async function page({ query, signal }) {
 		function apply() {
 			const text = search.value.toLowerCase();
 			keepFilter("#/activity", new URLSearchParams({ ...text && { text } }));
-			list.filter((a) => (!only.checked || failed(a)) && (!text || `${a.class}/${a.object} ${a.method} ${JSON.stringify(a)}`.toLowerCase().includes(text)));
+			list.filter((a) => (!only.checked || failed(a)) && (!text || `${a.class}/${a.object} ${a.method} ${JSON.stringify(a)}`.toLowerCase().includes(text)),
+				!only.checked && /^[0-9a-f]{32}$/.test(text) ? "Nothing of this trace is here. The platform keeps only what has happened last, and nothing from before its start." : "");
 		}
 		apply();
 		parts.push(section(["Live", "oaas events"], h("div", { class: "bar" }, field("Filter", search), h("label", { class: "check" }, only, "Only failures")), list.element));

@@ -27,12 +27,12 @@ export async function page({ names: [cls], query, signal }) {
 		shown.abort();
 		shown = new AbortController();
 		const now = AbortSignal.any([signal, shown.signal]);
-		put(runs, about.methods.length > 0 && section("Methods", methods(about, now)));
+		put(runs, about.methods.length > 0 && section(["Methods", oaas("class list", [cls])], methods(about, now)));
 		put(rest, section(["Data", oaas("object indexes", [cls])], data(about, now)), triggers.length > 0 && section(["Triggers", oaas("trigger list", [cls])], table("Triggers", ["Name", "On", "Condition", "Calls"],
 			triggers.map((t) => [
 				t.name, `${t.on.replace("oaas.", "")} ${t.entry ?? t.method ?? ""}`, t.condition ? h("code", null, t.condition) : "always",
 				t.target.sink ?? h("a", { href: at`#/classes/${t.target.class ?? cls}` }, `${t.target.method} of ${t.target.class}${t.target.object ? `/${t.target.object}` : ", same id"}`),
-			]))), about.subscriptions.length > 0 && section("Subscriptions", table("Subscriptions", ["Event", "Source", "Calls"],
+			]))), about.subscriptions.length > 0 && section(["Subscriptions", oaas("class list", [cls], "-o yaml")], table("Subscriptions", ["Event", "Source", "Calls"],
 			about.subscriptions.map((s) => [s.type, s.source ?? "any", s.method]))));
 	});
 	const look = async () => {
