@@ -36,6 +36,20 @@ func TestLongTable(t *testing.T) {
 	shows("rows.at(-1) === 4_999_989")
 	browser.Get[float64](p, box+".scrollTop = "+box+".scrollHeight / 2")
 	shows("Math.abs(rows[0] - 2_500_000) < 1000")
+	// On a busy machine, the list comes to rest between a jump and its event.
+	browser.Get[float64](p, box+".scrollTop = 1e9")
+	shows("rows.at(-1) === 4_999_999")
+	browser.Get[bool](p, `(() => {
+		const box = `+box+`, later = setTimeout;
+		let rest;
+		window.setTimeout = (then) => { rest = then; };
+		box.dispatchEvent(new Event("scroll"));
+		window.setTimeout = later;
+		box.scrollTop = box.scrollHeight / 2;
+		rest();
+		return true;
+	})()`)
+	shows("Math.abs(rows[0] - 2_500_000) < 1000")
 	// Once the list has come to rest, small steps are as long as in other lists.
 	if !browser.Get[bool](p, `(async () => {
 		const box = `+box+`, frame = () => new Promise(requestAnimationFrame);

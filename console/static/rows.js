@@ -69,7 +69,8 @@ export function longTable(label, columns, source, o = {}) {
 		if (far || more === 0) shift = Math.round(more * Math.max(0, Math.min(1, (top - edge) / middle())));
 		bar = top;
 		clearTimeout(rest);
-		if (more > 0) rest = setTimeout(() => { far = false; to(place()); }, 200);
+		// If the bar has moved meanwhile, its event is yet to come, and `shift` is that of the old place.
+		if (more > 0) rest = setTimeout(() => { if (element.scrollTop === bar) to(place()); }, 200);
 		atEnd = top + element.clientHeight >= element.scrollHeight - rowHeight();
 		draw();
 	}
@@ -82,7 +83,7 @@ export function longTable(label, columns, source, o = {}) {
 		const more = surplus();
 		shift = Math.round(Math.max(0, Math.min(more, (pixels - edge) * more / (middle() + more))));
 		element.scrollTop = pixels - shift;
-		bar = element.scrollTop;
+		[bar, far] = [element.scrollTop, false];
 	}
 
 	/** Returns how many rows the window of the table has. */
